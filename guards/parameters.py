@@ -351,6 +351,11 @@ class Parameters(BaseModel):
     preconditions: Annotated[str, AfterValidator(_probes)] = _knob(
         "", description="Enforce mode: comma-separated probes to run before a permit.", json_schema_extra={"own": True}
     )
+    reboot_freed: Switch = _knob(
+        "false",
+        description="Enforce mode: reboot each freed Sidero host that has no power management.",
+        json_schema_extra={"own": True},
+    )
     waive: Waivers = _knob(
         "", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.", json_schema_extra={"own": True}
     )

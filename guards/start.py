@@ -33,7 +33,7 @@ from guards.runner.notifier import Receiver
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.shared.check_specs import SECRETS_FOLDER, decode
-from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
+from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
 from guards.shared.stages import ROUND
 from guards.shared.suspension import WAIT
 from guards.shared.trials import DRILL, VERDICT
@@ -103,7 +103,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
     if command.verb == DRILL:
         from guards.drill.examine import Drill, evaluations
 
-        tools = _tools(stop)
+        tools = _tools(parameters, client, stop)
         checks = evaluations(parameters, client.connection, tools.secrets)
         return int(Drill(client, client, parameters, tools, checks, _receiver(parameters)).run(journal).exit)
     machines = _machines(command.verb, parameters, client, stop)
@@ -111,7 +111,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
     if command.verb in (*SCOPES, WAIT) and parameters.checks:
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
-        environment = replace(environment, tools=_tools(stop))
+        environment = replace(environment, tools=_tools(parameters, client, stop))
     if command.verb in ("preflight", *SCOPES, WAIT):
         environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
     return int(run_step(command.verb, environment, parameters).exit)
@@ -170,11 +170,17 @@ def _heartbeats(parameters: Parameters, client: Client, stop: threading.Event) -
     return lambda: monitor().follow(stop) if mark.exists() else None
 
 
-def _tools(stop: threading.Event) -> Tools:
+def _tools(parameters: Parameters, client: Client, stop: threading.Event) -> Tools:
     from guards.checks.credentials import mounted
     from guards.talos.sidecar import delivered
 
-    return Tools(secrets=mounted(Path(SECRETS_FOLDER)), talosctl=delivered(Path(TALOSCTL), stop))
+    tools = Tools(secrets=mounted(Path(SECRETS_FOLDER)), talosctl=delivered(Path(TALOSCTL), stop))
+    if not parameters.reboot_freed:
+        return tools
+    from guards.talos.hosts import HostClient
+
+    talosconfig = Path(HOSTS_FOLDER, talosconfig_key(parameters.cluster_namespace, parameters.cluster_name))
+    return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))
 
 
 def _receiver(parameters: Parameters) -> Receiver | None:

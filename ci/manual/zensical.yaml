@@ -38,6 +38,7 @@ nav:
       - docs/gitops.md
       - docs/pull-requests.md
       - docs/providers.md
+      - docs/hosts.md
       - docs/alerts.md
       - docs/troubleshooting.md
       - docs/repair.md

@@ -35,7 +35,7 @@ def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
         "started_at", "cluster_uid", "restored", "forgetful", "pinned", "waits", "waiting_since", "waited", "told",
         "held_since", "replaced", "updated_machines", "update_seen_at", "sizes", "arriving", "most_down",
         "replacement_times", "passed", "control_plane_size", "rounds", "rounds_ended", "preparations", "blamed",
-        "connected", "clock", "downtimes", "damage", "last_copies",
+        "connected", "clock", "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
     )  # fmt: skip
     carried = {name: getattr(memory, name) for name in kept}
     return RunState(**carried, suspensions=memory.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)

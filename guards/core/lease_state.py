@@ -178,8 +178,8 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     The data is how long each pool's replacements took, and the pools whose soak time or health checks an older release
     left unfinished. If a pool has no measured durations, the typical duration from watch mode is used. A check that has
     failed since a hook of the last run still names that hook, whose effect outlasts the run. A new run also
-    inherits what is known about the API server's clock, how long machines were seen down, and which of them may
-    hold a last copy.
+    inherits what is known about the API server's clock, how long machines were seen down, which of them may
+    hold a last copy, and which hosts are yet to be wiped.
     """
     paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
     measured = ledger.progress.replacement_times if ledger.progress else {}
@@ -188,6 +188,9 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     times = {**paces, **measured, **memory.replacement_times}
     if ledger.progress and memory.looked_at is None:
         memory = replace(memory, clock=ledger.progress.clock, downtimes=ledger.progress.downtimes)
+    if ledger.progress and not memory.freed_hosts:
+        earlier = ledger.progress
+        memory = replace(memory, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
     copies = memory.last_copies.union(ledger.last_copies, ledger.progress.last_copies if ledger.progress else ())
     return replace(memory, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed, last_copies=copies)
 

@@ -109,6 +109,8 @@ class MachineFacts:
     node_ready_since: datetime | None = None
     has_host: bool = True
     """Whether the Machine has a providerID, an address or provisioned infrastructure, so that a Node may be running."""
+    server: str = ""
+    """The name of the Sidero Server in the Machine's providerID. Empty for another provider."""
     never_available: bool = False
     """Whether the Available condition has been False ever since Cluster API first set it."""
     node_never_ready: bool = False

@@ -8,6 +8,7 @@ from enum import StrEnum
 from guards.shared.preconditions import Probe
 from guards.shared.remedies import Remedy
 from guards.shared.rules import RuleId
+from guards.shared.values import Installation
 
 
 class Status(StrEnum):
@@ -54,3 +55,5 @@ class Probed:
 
     A probe with no outcomes has passed, and a missing one was not evaluated.
     """
+    installations: Mapping[str, Installation] = field(default_factory=dict)
+    """With `hosts.rebootFreed`, what answers on the host of each outdated Machine, by the Machine's name."""

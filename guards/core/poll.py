@@ -154,7 +154,10 @@ def is_young(machine: Machine, poll: Poll) -> bool:
     False if its Node has been deleted or its kubelet has stopped reporting.
     """
     has_died = bool(machine.node) and machine.kubelet_silent
-    return not has_died and age(machine.created_at, poll) < poll.progress_timeout(machine.scope)
+    began_at = machine.created_at
+    if machine.node_never_ready and poll.memory.host_awaited_at:  # it could not start before it had a host
+        began_at = max(began_at, poll.memory.host_awaited_at)
+    return not has_died and age(began_at, poll) < poll.progress_timeout(machine.scope)
 
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:

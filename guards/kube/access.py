@@ -61,6 +61,7 @@ CLAIM = Kind("PersistentVolumeClaim", "", "persistentvolumeclaims", ("v1",))
 TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
 TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME = "cabpt-system", "cabpt-controller-manager"
 """Where the Talos bootstrap provider's manifests put its Deployment."""
+ENDPOINT_SLICE = Kind("EndpointSlice", "discovery.k8s.io", "endpointslices", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
 
 INFRASTRUCTURE_GROUP = re.compile(r"(?=.{1,253}\Z)infrastructure(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+")

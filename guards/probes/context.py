@@ -17,6 +17,8 @@ from guards.kube.fields import mapping, required, whole
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.values import Installation
+from guards.talos.ports import TalosHosts
 
 T = TypeVar("T")
 
@@ -44,6 +46,8 @@ class Tools:
 
     It may raise `Unavailable` with a reason.
     """
+    hosts: TalosHosts | None = None
+    """The Talos API of the hosts, for `hosts.rebootFreed`. Only a pod has it."""
 
 
 @dataclass
@@ -59,6 +63,10 @@ class Context:
     tools: Tools = field(default_factory=Tools)
     kept: dict[Any, Any] = field(default_factory=dict)
     """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
+    every_pool: bool = False
+    """Whether to evaluate as if every machine were to be replaced."""
+    installations: dict[str, Installation] = field(default_factory=dict)
+    """What the `hosts` probe has found for `Probed.installations`."""
     _results: dict[Hashable, Any] = field(default_factory=dict)
 
     @property

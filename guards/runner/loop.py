@@ -25,6 +25,7 @@ from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.probes.prober import Prober
 from guards.runner.gatekeeper import Gatekeeper
+from guards.runner.host_keeper import HostKeeper
 from guards.runner.notifier import Notifier
 from guards.runner.session import LeaseSession, Session
 from guards.shared.durations import format_duration
@@ -154,9 +155,11 @@ def supervise(
     memory, snapshot, scope = session.begin(first), first, session.step
     announced: set[str] = set()
     recorded: dict[str, Observed] | None = None
-    gatekeeper = None
+    gatekeeper = host_keeper = None
     if isinstance(session, LeaseSession) and session.parameters.enforce:
         gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
+        talos = poller.prober.tools.hosts if poller.prober else None
+        host_keeper = HostKeeper(poller.observer.cluster, poller.clock, poller.journal, session, talos)
     while True:
         poll = advance(session.caught_up(memory), snapshot, poller.observer.parameters)
         if poll.memory.progress != memory.progress:
@@ -167,12 +170,16 @@ def supervise(
                 memory, snapshot = poll.memory, poller.poll(whole=True)
                 continue
             poll = with_rounds(poll, scope)
+        if host_keeper is not None:
+            poll = host_keeper.before_decision(poll)
         poll = with_waits(poll, scope)
         before, recorded = recorded, observe(poll)
         poller.journal.record(changes(poll.now, before, recorded), poll.memory.replaced, poll.memory.updated_machines)
         verdict = decide(poll, scope)
         if gatekeeper is not None:
             verdict = gatekeeper.after_poll(poll, verdict)
+        if host_keeper is not None:
+            poll, verdict = host_keeper.after_decision(poll, verdict)
         if remediator is not None:
             poll, verdict = remediator.after_poll(poll, verdict)
         if gatekeeper is not None and verdict.exit is not None:

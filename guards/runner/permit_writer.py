@@ -89,6 +89,8 @@ class PermitWriter:
     def _require_safe(self, poll: Poll, new: Gate, permit: Permit) -> None:
         if not self.lease_has_last_copies(poll):
             raise Withheld("the Lease does not record yet which machines may hold a last copy")
+        if not self._lease_has_installations(poll):
+            raise Withheld("the Lease does not record yet which installation the run may reboot")
         found = violations(poll.snapshot, poll.parameters, new, permit)
         if found:
             causes = "; ".join(f"{each.invariant}: {each.text}" for each in found)
@@ -104,6 +106,11 @@ class PermitWriter:
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
         return poll.memory.last_copies <= self.session.fence.ledger.last_copies
+
+    def _lease_has_installations(self, poll: Poll) -> bool:
+        progress = self.session.fence.ledger.progress
+        stored = {host.installation for host in progress.freed_hosts.values()} if progress else set()
+        return all(host.installation in stored for host in poll.memory.freed_hosts.values() if host.installation)
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
         event = PermitChanged(poll.now, granted, permit.kind, permit.name, permit.floor)

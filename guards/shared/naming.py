@@ -43,6 +43,9 @@ TALOS_FOLDER = "/var/run/capi-rollout/talos"
 `talosconfig_key`.
 """
 
+HOSTS_FOLDER = "/var/run/capi-rollout/hosts"
+"""The folder with the same credentials for `hosts.rebootFreed`. One in TALOS_FOLDER would also enable remediation."""
+
 TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
 TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
 """The path in a step's pod at which a sidecar container puts the talosctl binary."""

@@ -25,7 +25,7 @@ RuleId = Literal[
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
-    "storage-setup", "removed-flag", "invariant",
+    "storage-setup", "removed-flag", "invariant", "freed-host",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -373,6 +373,14 @@ GATE = {
         warns=True,
         headline="A scale-down would remove too many machines at once",
     ),
+    "freed-host": Rule(
+        "a host without a BMC has been freed: the run reboots it, or pages and waits without a timeout",
+        warns=True,
+        headline="A freed host needs an operator",
+        awaits="a freed host to be wiped",
+        blames_hooks=False,
+        has_wait_notice=True,
+    ),
     "invariant": Rule("the independent check of a permit found a violation, which is a bug; exits with code 1"),
 }
 """The descriptions of enforce mode's rules, by rule ID.
@@ -425,8 +433,12 @@ PRECONDITIONS = {
     ),
     "missing-template": Rule("an infrastructure or bootstrap template does not exist"),
     "missing-secret": Rule("a referenced Secret or its key does not exist"),
-    "host-match": Rule("the freed host does not fit the new template, and no other host is free"),
-    "host-power": Rule("the freed host cannot be power-cycled; with Sidero, another free host suffices"),
+    "host-match": Rule(
+        "the freed host does not fit the new template and no other host is free, or `serverRef` would skip its wipe"
+    ),
+    "host-power": Rule(
+        "the freed host cannot be power-cycled; with Sidero, another free host or `hosts.rebootFreed` suffices"
+    ),
     "host-contention": Rule("another machine is waiting for a host, and could take the freed one"),
     "missing-image": Rule("an image that a new machine needs does not exist"),
     "disruption-budget": Rule("a PodDisruptionBudget allows no eviction even when all its pods are healthy"),

@@ -42,6 +42,28 @@ class Boot:
     """The pod's monotonic time less the host's uptime, which setting a clock does not change."""
 
 
+@dataclass(frozen=True, slots=True)
+class Installation:
+    """One boot of one Talos installation, as it answers at an address."""
+
+    address: str
+    uuid: str
+    """The host's UUID. Every installation on that host reports it."""
+    id: str
+    """Talos's node identity, which survives a reboot but not a wipe."""
+    version: str
+    boot_time: int
+    """The kernel's boot time in Unix seconds."""
+
+    def runs_on(self, server: str) -> bool:
+        """Return whether this is the host of the Sidero Server with this name."""
+        return self.uuid.lower() == server.lower()
+
+    def booted_with(self, boot_time: int) -> bool:
+        """Return whether this is the boot that reported `boot_time`, which moves a little as the clock is adjusted."""
+        return abs(self.boot_time - boot_time) <= 5
+
+
 DeletionStage = Literal["drain", "etcd-hook", "quorum-hold", "unserved-hook"]
 """The things that a control-plane Machine's deletion can be waiting for, such as `drain`.
 

@@ -219,4 +219,4 @@ def _deletion_summary(machine: MachineRecord, now: datetime) -> str:
 
 
 def provider_id(machine: MachineRecord) -> str:
-    return f"sidero://{machine.infrastructure.uid}"
+    return f"sidero://{machine.host or machine.infrastructure.uid}"

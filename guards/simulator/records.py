@@ -181,6 +181,8 @@ class MachineRecord(Record):
 
     The server keeps this address for its next machine.
     """
+    host: str = ""
+    """The UUID of the machine's host, in a simulation whose hosts outlive their machines."""
     address: str = ""
     """Address of the machine's current or most recent server."""
     hostname: str = ""

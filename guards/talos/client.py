@@ -26,6 +26,8 @@ from guards.talos.talos_pb2 import RebootRequest
 from guards.talos.talosconfig import Login, load
 
 T = TypeVar("T")
+Verify = Callable[[Connection], Coroutine[Any, Any, None]]
+"""Raises NotConnected unless the expected machine answers on the connection."""
 
 PORT = 50000
 """The port of apid on every Talos machine."""
@@ -71,18 +73,26 @@ class TalosClient:
             unasked = Unanswered(NoAnswer.NOT_ASKED, str(error))
             unanswered = {target.uid: unasked for target in wanted}
             return Round(begun_at, unanswered, {target.uid: unasked for target in wanted if target.control_plane})
-        found = _run(ask_all(wanted, login.tls, self._port, self._limits))
+        found = run(ask_all(wanted, login.tls, self._port, self._limits))
         machines = {uid: machine for uid, (machine, _) in found.items()}
         etcd = {target.uid: found[target.uid][1] for target in wanted if target.control_plane}
         return Round(begun_at, machines, etcd)
 
     def connect(self, machine: Answer) -> "OpenChannel":
+        async def require_same_boot(connection: Connection) -> None:
+            found = await who(connection)
+            if found != (machine.hostname, machine.boot_time):
+                raise NotConnected(_somebody_else(machine, *found))
+
+        return self._channel(machine.address, machine.version, require_same_boot)
+
+    def _channel(self, address: str, version: str, verify: Verify) -> "OpenChannel":
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
-            raise NotConnected(f"{machine.address}: {error}") from error
+            raise NotConnected(f"{address}: {error}") from error
         limits = replace(self._limits, call=self._limits.machine)  # longer: a timeout leaves the outcome unknown
-        return OpenChannel(machine, lambda: Connection(machine.address, self._port, login.tls, limits), self._stop)
+        return OpenChannel(version, lambda: Connection(address, self._port, login.tls, limits), verify, self._stop)
 
     def _login(self) -> Login:
         """Load the credential. It is reread each time, because the kubelet renews the file."""
@@ -95,11 +105,11 @@ class OpenChannel:
     Its asyncio event loop runs only during method calls.
     """
 
-    def __init__(self, machine: Answer, made: Callable[[], Connection], stop: threading.Event) -> None:
-        self._stop, self._version = stop, machine.version
+    def __init__(self, version: str, made: Callable[[], Connection], verify: Verify, stop: threading.Event) -> None:
+        self._stop, self._version = stop, version
         self._runner = _runner()
         try:
-            self._connection = self._runner.run(_opened(machine, made))
+            self._connection = self._runner.run(_opened(made, verify))
         except BaseException:
             self._runner.close()
             raise
@@ -134,16 +144,11 @@ def _supported(mode: RebootMode, version: str) -> RebootMode:
     return RebootMode.POWERCYCLE if mode is RebootMode.FORCE and too_old else mode
 
 
-async def _opened(machine: Answer, made: Callable[[], Connection]) -> Connection:
-    """Connect to a machine in the running event loop.
-
-    Raise NotConnected unless its hostname and boot time still match its earlier response, `machine`.
-    """
+async def _opened(made: Callable[[], Connection], verify: Verify) -> Connection:
+    """Connect to a machine in the running event loop. Raises NotConnected."""
     connection = made()
     try:
-        found = await within(connection.limits.machine, _who(connection))
-        if found != (machine.hostname, machine.boot_time):
-            raise NotConnected(_somebody_else(machine, *found))
+        await within(connection.limits.machine, _open(connection, verify))
     except BaseException as error:
         await connection.__aexit__(None, None, None)
         if not isinstance(error, Exception) or isinstance(error, NotConnected):
@@ -152,9 +157,9 @@ async def _opened(machine: Answer, made: Callable[[], Connection]) -> Connection
     return connection
 
 
-async def _who(connection: Connection) -> tuple[str, int]:
+async def _open(connection: Connection, verify: Verify) -> None:
     await connection.open()
-    return await who(connection)
+    await verify(connection)
 
 
 def _somebody_else(machine: Answer, hostname: str, boot_time: int) -> str:
@@ -164,7 +169,7 @@ def _somebody_else(machine: Answer, hostname: str, boot_time: int) -> str:
     )
 
 
-def _run(work: Coroutine[Any, Any, T]) -> T:
+def run(work: Coroutine[Any, Any, T]) -> T:
     with _runner() as runner:
         return runner.run(work)
 

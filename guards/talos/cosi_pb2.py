@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17guards/talos/cosi.proto\x12\rcosi.resource\"9\n\nGetRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\"8\n\x0bGetResponse\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\"X\n\x08Resource\x12)\n\x08metadata\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Metadata\x12!\n\x04spec\x18\x02 \x01(\x0b\x32\x13.cosi.resource.Spec\"$\n\x08Metadata\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\"\x1a\n\x04Spec\x12\x12\n\nproto_spec\x18\x01 \x01(\x0c\"\x90\x02\n\x11MachineStatusSpec\x12\x35\n\x05stage\x18\x01 \x01(\x0e\x32&.cosi.resource.MachineStatusSpec.Stage\x12\x32\n\x06status\x18\x02 \x01(\x0b\x32\".cosi.resource.MachineStatusStatus\"\x8f\x01\n\x05Stage\x12\x0b\n\x07UNKNOWN\x10\x00\x12\x0b\n\x07\x42OOTING\x10\x01\x12\x0e\n\nINSTALLING\x10\x02\x12\x0f\n\x0bMAINTENANCE\x10\x03\x12\x0b\n\x07RUNNING\x10\x04\x12\r\n\tREBOOTING\x10\x05\x12\x11\n\rSHUTTING_DOWN\x10\x06\x12\r\n\tRESETTING\x10\x07\x12\r\n\tUPGRADING\x10\x08\"$\n\x13MachineStatusStatus\x12\r\n\x05ready\x18\x01 \x01(\x08\x32\x45\n\x05State\x12<\n\x03Get\x12\x19.cosi.resource.GetRequest\x1a\x1a.cosi.resource.GetResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17guards/talos/cosi.proto\x12\rcosi.resource\"9\n\nGetRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\"8\n\x0bGetResponse\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\"X\n\x08Resource\x12)\n\x08metadata\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Metadata\x12!\n\x04spec\x18\x02 \x01(\x0b\x32\x13.cosi.resource.Spec\"$\n\x08Metadata\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\"\x1a\n\x04Spec\x12\x12\n\nproto_spec\x18\x01 \x01(\x0c\"\x90\x02\n\x11MachineStatusSpec\x12\x35\n\x05stage\x18\x01 \x01(\x0e\x32&.cosi.resource.MachineStatusSpec.Stage\x12\x32\n\x06status\x18\x02 \x01(\x0b\x32\".cosi.resource.MachineStatusStatus\"\x8f\x01\n\x05Stage\x12\x0b\n\x07UNKNOWN\x10\x00\x12\x0b\n\x07\x42OOTING\x10\x01\x12\x0e\n\nINSTALLING\x10\x02\x12\x0f\n\x0bMAINTENANCE\x10\x03\x12\x0b\n\x07RUNNING\x10\x04\x12\r\n\tREBOOTING\x10\x05\x12\x11\n\rSHUTTING_DOWN\x10\x06\x12\r\n\tRESETTING\x10\x07\x12\r\n\tUPGRADING\x10\x08\"$\n\x13MachineStatusStatus\x12\r\n\x05ready\x18\x01 \x01(\x08\"%\n\x15SystemInformationSpec\x12\x0c\n\x04uuid\x18\x05 \x01(\t\"\x1f\n\x0cIdentitySpec\x12\x0f\n\x07node_id\x18\x01 \x01(\t2E\n\x05State\x12<\n\x03Get\x12\x19.cosi.resource.GetRequest\x1a\x1a.cosi.resource.GetResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -47,6 +47,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_MACHINESTATUSSPEC_STAGE']._serialized_end=588
   _globals['_MACHINESTATUSSTATUS']._serialized_start=590
   _globals['_MACHINESTATUSSTATUS']._serialized_end=626
-  _globals['_STATE']._serialized_start=628
-  _globals['_STATE']._serialized_end=697
+  _globals['_SYSTEMINFORMATIONSPEC']._serialized_start=628
+  _globals['_SYSTEMINFORMATIONSPEC']._serialized_end=665
+  _globals['_IDENTITYSPEC']._serialized_start=667
+  _globals['_IDENTITYSPEC']._serialized_end=698
+  _globals['_STATE']._serialized_start=700
+  _globals['_STATE']._serialized_end=769
 # @@protoc_insertion_point(module_scope)

@@ -1,11 +1,12 @@
-"""The interface to the Talos API, implemented by the real client and the simulator. Only remediation uses it."""
+"""The interface to the Talos API, implemented by the real client and the simulator."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from guards.core.evidence import Answer, Credential, Round, Target
+from guards.core.evidence import Answer, Credential, Round, Target, Unanswered
 from guards.exits import Exit
 from guards.parameters import RebootMode
+from guards.shared.values import Installation
 
 
 class TalosError(Exception):
@@ -71,4 +72,16 @@ class TalosMachines(Protocol):
 
         Raise NotConnected if it is unreachable, has rebooted since, or another machine now has its address.
         """
+        ...
+
+
+class TalosHosts(TalosMachines, Protocol):
+    """The Talos API of hosts, which outlive their Machines."""
+
+    def identify(self, addresses: Mapping[str, Sequence[str]]) -> dict[str, list[Installation | Unanswered]]:
+        """Ask at every IP address of each host what runs there, in parallel and within a few seconds."""
+        ...
+
+    def connect_to(self, expected: Installation) -> Channel:
+        """Connect to the installation that gave this answer. Raise NotConnected unless the same boot of it answers."""
         ...

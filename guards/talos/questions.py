@@ -11,8 +11,9 @@ from google.protobuf.empty_pb2 import Empty
 
 from guards.core.evidence import Answer, EtcdView, Member
 from guards.shared.text import printable
+from guards.shared.values import Installation
 from guards.talos.connection import Connection
-from guards.talos.cosi_pb2 import GetRequest, MachineStatusSpec
+from guards.talos.cosi_pb2 import GetRequest, IdentitySpec, MachineStatusSpec, SystemInformationSpec
 from guards.talos.methods import (
     ETCD_ALARM_LIST,
     ETCD_MEMBER_LIST,
@@ -31,6 +32,10 @@ LATEST_BOOT = 2**33
 """Upper bound for a plausible boot time, in Unix seconds (the year 2242)."""
 
 MACHINE_STATUS = GetRequest(namespace="runtime", type="MachineStatuses.runtime.talos.dev", id="machine")
+SYSTEM_INFORMATION = GetRequest(
+    namespace="hardware", type="SystemInformations.hardware.talos.dev", id="systeminformation"
+)
+IDENTITY = GetRequest(namespace="cluster", type="Identities.cluster.talos.dev", id="local")
 
 
 async def about_itself(connection: Connection) -> Answer:
@@ -39,10 +44,10 @@ async def about_itself(connection: Connection) -> Answer:
     Raises Nonsense, or socket, TLS and grpclib errors.
     """
     hostname = await _hostname(connection)
-    version = _given("version", _one((await VERSION(connection, Empty())).messages).version.tag)
+    version = await _version(connection)
     boot_time, up_for = await _boot(connection)
     stage, ready = await _status(connection)
-    return Answer(connection.address, hostname, printable(version, 60), boot_time, up_for, stage, ready)
+    return Answer(connection.address, hostname, version, boot_time, up_for, stage, ready)
 
 
 async def who(connection: Connection) -> tuple[str, int]:
@@ -53,6 +58,16 @@ async def who(connection: Connection) -> tuple[str, int]:
     hostname = await _hostname(connection)
     boot_time, _ = await _boot(connection)
     return hostname, boot_time
+
+
+async def installation(connection: Connection) -> Installation:
+    """Query which host, installation and boot answer on this connection. Raises as `who` does."""
+    uuid = SystemInformationSpec.FromString(await _spec(connection, SYSTEM_INFORMATION)).uuid
+    node_id = IdentitySpec.FromString(await _spec(connection, IDENTITY)).node_id
+    version = await _version(connection)
+    boot_time, _ = await _boot(connection)
+    uuid, node_id = printable(_given("UUID", uuid), 64), printable(_given("node identity", node_id), 128)
+    return Installation(connection.address, uuid, node_id, version, boot_time)
 
 
 async def about_etcd(connection: Connection) -> EtcdView:
@@ -79,6 +94,17 @@ async def _hostname(connection: Connection) -> str:
     return printable(_given("host name", _one((await HOSTNAME(connection, Empty())).messages).hostname), 253)
 
 
+async def _version(connection: Connection) -> str:
+    return printable(_given("version", _one((await VERSION(connection, Empty())).messages).version.tag), 60)
+
+
+async def _spec(connection: Connection, request: GetRequest) -> bytes:
+    resource = (await GET(connection, request)).resource
+    if resource.metadata.type != request.type or not resource.HasField("spec"):
+        raise Nonsense(f"resource of type {printable(resource.metadata.type, 60)!r}")
+    return resource.spec.proto_spec
+
+
 async def _boot(connection: Connection) -> tuple[int, timedelta]:
     """Return the machine's boot time by its own clock, and its uptime.
 
@@ -103,10 +129,7 @@ async def _status(connection: Connection) -> tuple[str, bool]:
 
     Talos's ready flag alone is not enough: it is always true in stages other than booting and running.
     """
-    resource = (await GET(connection, MACHINE_STATUS)).resource
-    if resource.metadata.type != MACHINE_STATUS.type or not resource.HasField("spec"):
-        raise Nonsense(f"resource of type {printable(resource.metadata.type, 60)!r}")
-    found = MachineStatusSpec.FromString(resource.spec.proto_spec)
+    found = MachineStatusSpec.FromString(await _spec(connection, MACHINE_STATUS))
     known = found.stage in MachineStatusSpec.Stage.values()
     stage = MachineStatusSpec.Stage.Name(found.stage).lower().replace("_", " ") if known else "unknown"
     return stage, found.status.ready and found.stage == MachineStatusSpec.Stage.RUNNING

@@ -212,7 +212,7 @@ CHECKS = (
     ),
     Check(
         "credentials",
-        "with remediation: an os:operator talosconfig for each Cluster",
+        "with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
         "kubectl get secrets -A",
         around.credentials,
     ),

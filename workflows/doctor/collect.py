@@ -193,7 +193,7 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
         yield from ((kind, argo, name) for kind, name in trigger_parts(site))
     if site.backstop:
         yield CRON_WORKFLOW, argo, BACKSTOP
-    if site.remediation.enabled:
+    if site.remediation.enabled or site.hosts.reboot_freed:
         yield SECRET, argo, site.remediation.talos_secret
     yield from ((SECRET, argo, name) for name in site.notify_secrets)
 

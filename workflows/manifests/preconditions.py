@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from guards.kube.access import (
     BOOTSTRAP,
+    ENDPOINT_SLICE,
     INFRASTRUCTURE,
     METAL3,
     SIDERO,
@@ -27,8 +28,9 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     ClusterRole.
     """
     found: dict[str, dict[Rule, None]] = {}
-    reads_templates = parse_probes(site.preconditions.probes).keys() - PER_MACHINE.keys()
-    for cluster in site.enforced if reads_templates else ():
+    for cluster in site.enforced:
+        if not parse_probes(site.preconditions_of(cluster).probes).keys() - PER_MACHINE.keys():
+            continue  # the probes of volumes read only the workload cluster
         for namespace, rule in _needed(site, cluster):
             found.setdefault(namespace, {})[rule] = None
     return {namespace: tuple(each) for namespace, each in found.items()}
@@ -39,8 +41,10 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     this cluster.
     """
     yield from ((cluster.namespace, rule) for rule in of_templates(site, cluster))
-    if site.preconditions.hosts:
+    if site.preconditions_of(cluster).hosts:
         yield from _hosts(cluster)
+    if site.reboots_hosts(cluster):  # to see that Sidero is ready, in whichever namespace it runs
+        yield CLUSTER_WIDE, Rule(ENDPOINT_SLICE.group, (ENDPOINT_SLICE.plural,), _LIST)
     if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
     if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:

@@ -24,7 +24,7 @@ from hera.workflows.script import ScriptConstructor
 from guards.exits import RETRIED
 from guards.parameters import ASKED, CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS
 from guards.shared.check_specs import SECRETS_FOLDER
-from guards.shared.naming import NOTIFY_FOLDER, TALOS_FOLDER, settings_name
+from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_name
 from guards.shared.stages import MACHINE_WEIGHT
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.manifests import checks, settings
@@ -239,7 +239,7 @@ def _receivers(site: Site) -> list[SecretVolume]:
 
 
 def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
-    """Return the pod volumes that mount the health checks' Secrets.
+    """Return the pod volumes that mount the Secrets of the health checks and preconditions.
 
     The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
     why, and the run can still replace a broken machine.
@@ -247,7 +247,10 @@ def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
     names = checks.secrets(site, of_checks=verb != "preflight")
     if site.enforced:  # so that heartbeats need no new export after `connect`
         names = sorted({*names, KUBECONFIGS})
-    return _numbered("checks", SECRETS_FOLDER, names)
+    volumes = _numbered("checks", SECRETS_FOLDER, names)
+    if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
+        volumes.append(_secret("hosts", HOSTS_FOLDER, site.remediation.talos_secret))
+    return volumes
 
 
 def _talos(site: Site) -> SecretVolume:

@@ -33,8 +33,10 @@ def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
         own["waive"] = ",".join(waived)
     if not site.enforces(cluster):
         return own
-    if probes := site.preconditions.probes_with(storage=bool(entries_of(site, cluster))):
+    if probes := site.preconditions_of(cluster).probes_with(storage=bool(entries_of(site, cluster))):
         own["preconditions"] = probes
+    if site.reboots_hosts(cluster):
+        own["rebootFreed"] = "true"
     order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
     if canary := canary_of(site, cluster):
         own["canary"] = canary

@@ -98,7 +98,14 @@ class Remediation(Part):
     """Allow runs to reboot a stuck machine, and to delete it if it stays stuck."""
     talos_secret: Name = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a talosconfig with the role
-    `os:operator`, used to reboot stuck machines.
+    `os:operator`, used to reboot stuck machines and, with `hosts.rebootFreed`, freed hosts.
+    """
+
+
+class Hosts(Part):
+    reboot_freed: bool = False
+    """Enforce mode, for Sidero Metal: reboot each freed host that has no BMC, so that Sidero **erases all its disks**.
+    It implies `preconditions.hosts`, and needs the credential in `remediation.talosSecret`. See docs/hosts.md.
     """
 
 

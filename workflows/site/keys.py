@@ -13,7 +13,7 @@ from workflows.site.checks import Checks
 from workflows.site.clusters import OF_RUNS, Cluster, OptionalNotification, Protect, WindowText
 from workflows.site.forms import ENCRYPTED, LOCATION, USER_NAME, Part, Provider, ServiceAccount
 from workflows.site.hooks import Hooks
-from workflows.site.installation import Argo, Events, Image, Remediation, SyncPeriod
+from workflows.site.installation import Argo, Events, Hosts, Image, Remediation, SyncPeriod
 from workflows.site.pods import PodTemplate
 from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import RunValues
@@ -33,6 +33,8 @@ class SiteKeys(Part):
     """Block each machine's removal until a run permits it. If false, runs only monitor. See docs/how-it-works.md."""
     preconditions: Preconditions = Preconditions()
     """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
+    hosts: Hosts = Hosts()
+    """Bare-metal hosts without a BMC."""
     protect: Protect = False
     """In enforce mode, reject the deletion of a pool that still has machines, and any scale-down that exceeds the
     unavailability budget. `strict` also rejects deleting a Cluster or its Namespace, and holds the scale-down of a pool
@@ -129,6 +131,17 @@ class SiteKeys(Part):
     def enforced(self) -> tuple[Cluster, ...]:
         """The clusters in enforce mode."""
         return tuple(filter(self.enforces, self.clusters))
+
+    def reboots_hosts(self, cluster: Cluster) -> bool:
+        """Return whether `hosts.rebootFreed` applies to a cluster."""
+        uses_sidero = any(kinds.machines == "MetalMachine" for kinds in cluster.infrastructure)
+        return self.hosts.reboot_freed and self.enforces(cluster) and uses_sidero
+
+    def preconditions_of(self, cluster: Cluster) -> Preconditions:
+        """Return the preconditions of a cluster's runs. A run reboots only a host that the `hosts` probe has found."""
+        if self.reboots_hosts(cluster):
+            return self.preconditions.model_copy(update={"hosts": True})
+        return self.preconditions
 
     def protects(self, cluster: Cluster) -> bool:
         """Return whether the gate protects the pools of a cluster from deletion and large scale-downs."""

@@ -19,6 +19,11 @@ def require_providers_fit(site: SiteKeys) -> None:
             raise ValueError(f"{has}, but remediation needs Talos; remove maxRemediations")
     if site.remediation.enabled and not any(each and each.remediable for each in map(site.adapter_of, site.clusters)):
         raise ValueError("remediation.enabled: remediation needs Talos, which no cluster uses; remove the key")
+    if site.hosts.reboot_freed and not any(map(site.reboots_hosts, site.clusters)):
+        raise ValueError(
+            "hosts.rebootFreed: no cluster in enforce mode has `machines: MetalMachine`; set enforce: true for a "
+            "cluster on Sidero Metal, or remove the key"
+        )
     if site.backstop and not any(map(site.adapter_of, site.clusters)):
         raise ValueError("backstop: no cluster has a supported control plane to look at; remove backstop")
     inheriting = (c for c in site.clusters if site.service_account_of(c) and not c.control_plane_service_account)

@@ -21,6 +21,10 @@ class Problem:
     fix: str
     blocks_deletion: bool = False
     """Whether the problem keeps the host's Machine from finishing deletion, so that a spare host would not help."""
+    skips_wipe: bool = False
+    """Whether the successor would get this very host with the old installation on it, so that no spare would help."""
+    uncertain: bool = False
+    """Whether the problem is only a missing answer, which may come at the next attempt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +36,9 @@ class Host:
     """The name of the Machine that uses this host. Empty unless that Machine is in the Cluster's namespace."""
     power: Problem | None = None
     """The reason why the host cannot be power-cycled. None if no problem is known."""
+    needs_reboot: bool = False
+    """Whether the provider has no power management for the host, and wipes it at its next reboot."""
+    addresses: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"

@@ -154,6 +154,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         node_ready_since=node_ready.since,
         has_host=bool(text(item, "spec", "providerID") or items(item, "status", "addresses"))
         or flag(item, "status", *provisioned),
+        server=_sidero_server(item),
         never_available=_was_never_available(item, where),
         node_never_ready=not node or (update.changed_at is None and _was_never_ready(item, node_ready)),
         was_paused=_was_paused(item, pause),
@@ -166,6 +167,12 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         labels=string_map(item, "labels"),
         member=_member(item, version) if control_plane else None,
     )
+
+
+def _sidero_server(item: Object) -> str:
+    """Return the Server in a Sidero providerID. That is free text, and the name ends up in printed commands."""
+    match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", text(item, "spec", "providerID"))
+    return match[1] if match else ""
 
 
 def _member(item: Object, version: str) -> Member:

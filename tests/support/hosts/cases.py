@@ -118,7 +118,12 @@ case(Sidero, "no reference", lambda r: r.new_workers.pop("serverClassRef"), rule
 case(Sidero, "class without status", workers_in(), lambda r: r.objects[-1].pop("status"), rule="match", of=WORKERS,
      status="unknown")  # fmt: skip
 case(Sidero, "serverRef", lambda r: r.new_workers.update(serverRef={"name": "w-1"}), edit("w-1", "spec", cordoned=True),
-     rule="match", of="w-2")  # fmt: skip
+     rule="match", of=WORKER_HOSTS)  # fmt: skip
+case(Sidero, "serverRef, and a spare", spare, lambda r: r.new_workers.update(serverRef={"name": "w-1"}), rule="match",
+     of=WORKER_HOSTS)  # fmt: skip
+case(Sidero, "managementApi beside a BMC without credentials",
+     edit("w-1", "spec", bmc={"endpoint": "bmc.invalid"}, managementApi={"endpoint": "plug.invalid"}),
+     rule="power", of="w-1")  # fmt: skip
 case(Sidero, "cordoned", edit("cp-1", "spec", cordoned=True), rule="match", of="cp-1")
 case(Sidero, "not accepted", edit("cp-1", "spec", accepted=False), rule="match", of="cp-1")
 case(Sidero, "no power management", NO_BMC, rule="power", of="w-1")

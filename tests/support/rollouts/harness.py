@@ -8,6 +8,7 @@ from guards.core.verdict import Result, Wait
 from guards.kube.argo.suspensions import node_for
 from guards.output.journal import Journal
 from guards.parameters import Parameters
+from guards.probes.context import Tools
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.steps import Environment, run_step
 from tests.support.driver import retried, run_in_order
@@ -89,6 +90,9 @@ class Cluster(Simulation):
     def heartbeats_of_a_new_pod(self):
         """Return the source of heartbeats for a new pod; in this base class the cluster is not connected."""
         return lambda: None
+
+    def tools_of_a_new_pod(self) -> Tools:
+        return Tools()
 
     def hold(self) -> None:
         faults.annotate_cluster(self, "capi-rollout/hold", "maintenance")
@@ -205,7 +209,8 @@ class Run:
         outer, cluster.caller = cluster.caller, self.parameters
         try:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
-            world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, heartbeats=beats)
+            tools = cluster.tools_of_a_new_pod()
+            world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, tools, beats)
             result = self.run_pod(verb, world)
         finally:
             cluster.caller = outer

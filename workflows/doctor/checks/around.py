@@ -75,15 +75,17 @@ def _without_argo_cd(facts: Facts) -> Row:
 
 def credentials(facts: Facts) -> Iterator[Row]:
     site = facts.site
-    if not site.remediation.enabled:
+    if not (site.remediation.enabled or site.hosts.reboot_freed):
         yield good("not needed: remediation.enabled is false")
         return
     secret = facts.get(SECRET, site.argo.namespace, site.remediation.talos_secret) or {}
     for cluster in site.clusters:
         adapter = site.adapter_of(cluster)
-        if adapter and not adapter.remediable:
+        if site.reboots_hosts(cluster):
+            yield _credential(facts, cluster, mapping(secret, "data"))
+        elif adapter and not adapter.remediable:
             yield good(f"{cluster.namespace}/{cluster.name}: not needed, runs do not remediate {adapter.provider}")
-        else:
+        elif site.remediation.enabled:
             yield _credential(facts, cluster, mapping(secret, "data"))
 
 
@@ -91,7 +93,8 @@ def _credential(facts: Facts, cluster: Cluster, keys: Object) -> Row:
     key, secret = talosconfig_key(cluster.namespace, cluster.name), facts.site.remediation.talos_secret
     renew = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
     if key not in keys:
-        return bad(f"Secret {facts.site.argo.namespace}/{secret} has no key {key}, so there is no remediation", renew)
+        effect = "runs reboot no host" if facts.site.reboots_hosts(cluster) else "there is no remediation"
+        return bad(f"Secret {facts.site.argo.namespace}/{secret} has no key {key}, so {effect}", renew)
     try:
         login = judged(Path(TALOS_FOLDER) / key, base64.b64decode(str(keys[key])), facts.now)
     except BadCredential as error:

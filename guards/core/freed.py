@@ -1,0 +1,66 @@
+"""What a run knows of the Sidero Servers that its rollout frees. Timestamps use the API server's clock."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+from guards.parameters import Scope
+
+
+class HostStage(StrEnum):
+    """How far a host has come on its way from one Machine to the next. The values are stored in the Lease."""
+
+    IN_USE = "in use"
+    """Its Machine still exists."""
+    LEFT = "left"
+    """Its Machine is gone, and no run has seen Sidero release the Server."""
+    RELEASED = "released"
+    """Sidero has released the Server, and wipes it at its next network boot."""
+    REBOOTED = "rebooted"
+    """A run has recorded a reboot request. It may or may not have been sent."""
+    RETURNED = "returned"
+    """The host has rebooted into its old installation."""
+    WIPING = "wiping"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FreedHost:
+    """The host of a Machine that is about to leave, or has left. Field names are stored: never rename one."""
+
+    server: str
+    """The name of the Server, which is the host's UUID."""
+    machine: str
+    node: str
+    scope: Scope
+    addresses: tuple[str, ...]
+    stage: HostStage
+    since: datetime
+    """When the host reached this stage."""
+    installation: str = ""
+    """The ID of the installation that answered before the permit. Empty if none did, and then no run reboots it."""
+    reboots: int = 0
+    rebooted_at: datetime | None = None
+    """When the latest reboot request was recorded."""
+    boot_time: int = 0
+    """The boot to which the requests went."""
+    obstacle: str = ""
+    """Why the run's latest attempt sent no request."""
+
+    def __str__(self) -> str:
+        known_as = ", ".join(filter(None, (self.node, *self.addresses[:3])))
+        return f"Server {self.server} ({known_as})" if known_as else f"Server {self.server}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerState:
+    """A Server as Sidero reports it now."""
+
+    accepted: bool
+    has_power_management: bool
+    bound: bool
+    """Whether it has a ServerBinding."""
+    in_use: bool
+    clean: bool
+    wiping: bool
+    named_by: tuple[str, ...]
+    """The MetalMachines of all namespaces that name it in `serverRef`. Sidero binds it to them without a wipe."""

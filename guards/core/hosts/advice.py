@@ -1,0 +1,121 @@
+"""Tell an operator which freed host needs them, and why."""
+
+import shlex
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.freed import FreedHost, HostStage
+from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand
+from guards.core.hosts.tracking import is_any_host_awaited, left_hosts, replacement_of
+from guards.core.poll import Poll, age
+from guards.core.replacements import Cause
+from guards.core.verdict import Finding, Wait
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.remedies import Remedy, Risk, Step, inspection, safe
+
+SERVER = "server.metal.sidero.dev"
+
+
+def host_waits(poll: Poll) -> list[Wait]:
+    """Return an urgent wait for each host that needs an operator, as long as a Machine waits for a host."""
+    if not is_any_host_awaited(poll):
+        return []
+    waits = []
+    for host in left_hosts(poll):
+        if problem := _problem(poll, host):
+            key = f"{host.server} {host.machine} {host.stage}"
+            remedies = _remedies(poll, host)
+            waits.append(Wait("freed-host", f"{host} {problem}", key=key, remedies=remedies, urgent=True))
+    return waits
+
+
+def spare_host_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield a note for each host that needs an operator although no Machine waits for it, as after a scale-down."""
+    if is_any_host_awaited(poll):
+        return
+    for host in left_hosts(poll):
+        if problem := _problem(poll, host):
+            yield Finding("freed-host", f"{host} {problem}", remedies=_remedies(poll, host))
+
+
+def host_remedies(poll: Poll) -> list[Remedy]:
+    """Return how to bring back the hosts that a Machine has awaited for longer than a reboot takes."""
+    if not is_any_host_awaited(poll):
+        return []
+    remedies: list[Remedy] = []
+    for host in left_hosts(poll):
+        if _problem(poll, host) or age(host.since, poll) >= poll.parameters.repair_after:
+            remedies += _remedies(poll, host)
+    return remedies
+
+
+def _problem(poll: Poll, host: FreedHost) -> str:
+    """Return why the host needs an operator, as the end of a sentence about it. Empty if it does not, or not yet."""
+    waited = age(host.since, poll)
+    if host.stage is HostStage.RETURNED:
+        return "has started its old installation again, instead of booting from the network"
+    if host.stage is HostStage.WIPING:
+        limit = poll.parameters.stuck_after
+        return f"is not wiped after {format_duration(limit)}" if waited >= limit else ""
+    if host.stage is HostStage.REBOOTED:
+        return _after_reboot(poll, host, waited)
+    if host.stage is HostStage.RELEASED and (reason := why_by_hand(poll, host)):
+        return f"is free and has no BMC, so it must be rebooted by hand ({reason})"
+    if host.obstacle and waited >= RESEND_AFTER:
+        return f"has no BMC, and the run cannot reboot it: {host.obstacle}"
+    return ""
+
+
+def _after_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
+    limit = poll.parameters.repair_after
+    if waited < limit:
+        return ""
+    if host.obstacle:
+        return f"still runs its old installation: {host.obstacle}"
+    return f"has not reached Sidero's agent {format_duration(limit)} after the run asked it to reboot"
+
+
+def _remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
+    describe = f"kubectl describe {SERVER} {host.server}"
+    if host.stage is HostStage.WIPING:
+        return (inspection(f"read the errors of Sidero's agent on the console of {host}, and its events", describe),)
+    if host.stage is HostStage.RETURNED:
+        return (_after_its_return(poll, host),)
+    if host.stage is HostStage.REBOOTED and not host.obstacle:
+        check = f"check the power, console and network link of {host}, and that it boots from the network first"
+        return (safe(check, describe),)
+    return (_rebooting(poll, host),)
+
+
+def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
+    """Return how to reboot the host by hand. Only a permitted removal has passed the checks of the host's data."""
+    record = replacement_of(poll, host)
+    was_permitted = record is not None and record.cause is Cause.PERMIT
+    conditions = [] if was_permitted else [f"the data of {host.machine} exists elsewhere"]
+    if host.stage is HostStage.LEFT:
+        conditions.append("its Server has no BMC and is not in use")
+    text = f"reset or reboot {host}, which lets Sidero erase all its disks"
+    if conditions:
+        text = f"if {' and '.join(conditions)}, {text}"
+    return Remedy(text, _reboot_command(host), Risk.NOTHING if was_permitted else Risk.DATA, first)
+
+
+def _reboot_command(host: FreedHost) -> str:
+    """Return a command that does nothing if it is run late, when the successor or another host has the address."""
+    if not host.addresses:
+        return ""
+    address = shlex.quote(host.addresses[0])
+    talosctl = f"talosctl -e {address} -n {address}"
+    is_free = f"kubectl get {SERVER} {host.server} -o jsonpath={{.status.inUse}} | grep -qx false"
+    is_this_host = f"{talosctl} get systeminformation -o yaml | grep -qi {host.server}"
+    return f"{is_free} && {is_this_host} && {talosctl} reboot --mode powercycle --wait=false"
+
+
+def _after_its_return(poll: Poll, host: FreedHost) -> Remedy:
+    steps = [Step(f"make {host} boot from the network first, and check that Sidero's DHCP and iPXE answer it")]
+    if host.scope is Scope.CONTROL_PLANE:
+        steps.append(Step(f"if {host.node or 'it'} has joined etcd again, remove that member"))
+    if host.node:
+        steps.append(Step(f"if Node {host.node} has registered again in the workload cluster, drain and delete it"))
+    return _rebooting(poll, host, *steps)

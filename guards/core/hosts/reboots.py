@@ -1,0 +1,138 @@
+"""Decide whether a run may reboot a freed host. Sidero then wipes all of its disks."""
+
+from collections.abc import Collection, Iterable
+from datetime import timedelta
+
+from guards.core.evidence import EtcdView, Round, Target, Unanswered
+from guards.core.freed import FreedHost, HostStage, ServerState
+from guards.core.gate.machines.order import living
+from guards.core.hosts.tracking import left_hosts, replacement_of
+from guards.core.model import ClusterFacts
+from guards.core.poll import Poll, age
+from guards.core.replacements import Cause
+from guards.parameters import Scope
+from guards.shared.values import Installation
+
+RESEND_AFTER = timedelta(minutes=2)
+"""Talos answers a reboot request before it acts, and may drop it. A host that runs on for this long gets another."""
+MOST_REBOOTS = 3
+
+
+def why_by_hand(poll: Poll, host: FreedHost) -> str:
+    """Return why no run reboots this host, or "" if one does."""
+    if not poll.parameters.reboot_freed:
+        return "hosts.rebootFreed is not set"
+    record = replacement_of(poll, host)
+    if record is None or record.scale_down:
+        return f"no new Machine is to replace {host.machine}"
+    if record.cause is not Cause.PERMIT:
+        return f"{host.machine} left without a permit"
+    if not host.installation:
+        return "no run identified it before the permit"
+    if poll.memory.restored:
+        return "the management cluster was restored, so Sidero's records may be out of date"
+    return ""
+
+
+def due_hosts(poll: Poll) -> list[FreedHost]:
+    """Return the hosts to contact now: for a first reboot, or to see what has come of the last one."""
+    due = []
+    for host in left_hosts(poll):
+        if host.stage not in (HostStage.RELEASED, HostStage.REBOOTED) or why_by_hand(poll, host):
+            continue
+        if host.rebooted_at is None or age(host.rebooted_at, poll) >= RESEND_AFTER:
+            due.append(host)
+    return due
+
+
+def old_installation(host: FreedHost, answers: Iterable[Installation | Unanswered]) -> Installation | str:
+    """Return the answer of the installation that was recorded before the permit, or else what answers in its place.
+
+    The UUID alone proves nothing, because the successor has the same one.
+    """
+    seen = []
+    for answer in answers:
+        if isinstance(answer, Unanswered):
+            seen.append(answer.text)
+        elif not answer.runs_on(host.server):
+            seen.append(f"{answer.address}: another host answers")
+        elif answer.id != host.installation:
+            seen.append(f"{answer.address}: another installation answers")
+        else:
+            return answer
+    return "; ".join(seen) or "it has no IP address"
+
+
+def has_booted_again(host: FreedHost, answer: Installation) -> bool:
+    return host.reboots > 0 and not answer.booted_with(host.boot_time)
+
+
+def why_no_more(host: FreedHost) -> str:
+    return f"it has not acted on {MOST_REBOOTS} reboot requests" if host.reboots >= MOST_REBOOTS else ""
+
+
+def why_not_released(server: ServerState | None) -> str:
+    """Return why the Server is not one that Sidero has released and is yet to wipe, or "" if it is."""
+    if server is None or not server.accepted:
+        return "its Server is no longer accepted"
+    if server.has_power_management:
+        return "Sidero manages its power"
+    if server.bound or server.in_use:
+        return "its Server is in use"
+    if server.clean or server.wiping:
+        return "Sidero's agent has already started on it"
+    if server.named_by:
+        return f"{server.named_by[0]} names it in serverRef, so Sidero may bind it at any time"
+    return ""
+
+
+def why_stopped(cluster: ClusterFacts) -> str:
+    """Return how an operator has stopped all changes to the Cluster, or "" if nobody has."""
+    if cluster.hold is not None:
+        return f"Cluster {cluster.name} is on hold"
+    if cluster.paused:
+        return f"Cluster {cluster.name} is paused"
+    if cluster.deleting:
+        return f"Cluster {cluster.name} is being deleted"
+    return ""
+
+
+def why_still_needed(poll: Poll, host: FreedHost, sidero_nodes: Collection[str] | None) -> str:
+    """Return why the host's network boot would fail, or would end this pod, or "" if neither.
+
+    `sidero_nodes` are the Nodes on which Sidero serves network boots, or None if it has no Service in this cluster.
+    """
+    if host.node and host.node == poll.parameters.node_name:
+        return "this run's pod is on it"
+    if sidero_nodes is None:
+        return ""  # that Sidero has released the Server is then the only sign of life
+    if not set(sidero_nodes) - {host.node}:
+        return "Sidero's controller is not ready on another Node, so the host would start its old installation"
+    return ""
+
+
+def etcd_peers(poll: Poll, host: FreedHost) -> list[Target]:
+    """Return the machines to ask about etcd before this host is rebooted. There are none for a worker."""
+    if host.scope is not Scope.CONTROL_PLANE:
+        return []
+    peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    return [Target(peer.uid, peer.name, peer.node, peer.addresses, control_plane=True) for peer in peers if peer.node]
+
+
+def why_etcd_needs_it(answers: Round) -> str:
+    """Return why etcd may lose quorum without the host, or "" if the other machines have it among themselves.
+
+    The provider deletes a Machine even if its member could not leave, so the host may still vote.
+    """
+    healthy, voters = set(), 0
+    for view in answers.etcd.values():
+        if not isinstance(view, EtcdView):
+            continue
+        voters = max(voters, sum(not member.learner for member in view.members))
+        if view.leader and not view.learner and not view.errors:
+            healthy.add(view.member_id)
+    if not voters:
+        return "no other control-plane machine reports etcd's members"
+    if 2 * len(healthy) <= voters:
+        return f"the other machines have only {len(healthy)} healthy of etcd's {voters} voting members"
+    return ""

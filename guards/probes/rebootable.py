@@ -1,0 +1,80 @@
+"""Prove before a permit that the run can reach and identify the hosts that it is to reboot (`hosts.rebootFreed`)."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.preconditions.host_supply import machines_to_replace
+from guards.core.preconditions.hosts import Host, HostState, Inventory, Problem
+from guards.core.remediation.credential import unusable
+from guards.probes.context import Context
+from guards.shared.naming import talosconfig_key
+from guards.shared.values import Installation
+from guards.talos.ports import BadCredential, NoCredential, TalosHosts
+
+
+def with_reboots(context: Context, inventory: Inventory) -> Inventory:
+    """Return the inventory without the power problem of each host that the run can reboot in place of a BMC.
+
+    The installation that answers on such a host is added to the context. A host that was freed without a run keeps its
+    problem, because no run reboots it.
+    """
+    going = {}
+    for pool in context.snapshot.pools:
+        if pool.reference in inventory.templates:
+            going |= {machine.name: machine for machine in machines_to_replace(context.snapshot, pool)}
+    to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in going]
+    addresses = {host.name: (*going[host.machine].addresses, *host.addresses) for host in to_reboot}
+
+    problems: dict[str, Problem | None] = {}
+    talos = context.tools.hosts
+    if talos is None:
+        problems = dict.fromkeys(addresses)  # only a pod has the credential, and the caller reports that
+    elif why_not := _credential_problem(talos, context):
+        cause = f"has no power management, and the run cannot reboot it ({why_not})"
+        problems = dict.fromkeys(addresses, Problem(cause, "store a Talos credential (docs/hosts.md#the-credential)"))
+    else:
+        answers = talos.identify(addresses)
+        for host in to_reboot:
+            answer = _own_answer(host, answers[host.name])
+            if isinstance(answer, Installation):
+                context.installations[host.machine] = answer
+            problems[host.name] = answer if isinstance(answer, Problem) else None
+
+    hosts = []
+    for host in inventory.hosts:
+        if host.name in problems:
+            hosts.append(replace(host, power=problems[host.name]))
+        elif host.needs_reboot and host.state is HostState.FREE:
+            hosts.append(replace(host, power=None))  # it reboots by itself until Sidero allocates it
+        else:
+            hosts.append(host)
+    return replace(inventory, hosts=tuple(hosts))
+
+
+def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
+    try:
+        return unusable(talos.credential(), context.snapshot.taken_at, context.parameters)
+    except NoCredential:
+        cluster = context.snapshot.cluster
+        return f"the Talos Secret has no key {talosconfig_key(cluster.namespace, cluster.name)}"
+    except BadCredential as error:
+        return error.problem
+
+
+def _own_answer(host: Host, answers: Iterable[Installation | Unanswered]) -> Installation | Problem:
+    seen, may_recover = [], False
+    for answer in answers:
+        if isinstance(answer, Unanswered):
+            seen.append(answer.text)
+            may_recover = may_recover or answer.why is NoAnswer.UNREACHABLE
+        elif answer.runs_on(host.name):
+            return answer
+        else:
+            seen.append(f"{answer.address}: the host has the UUID {answer.uuid}")
+    details = "; ".join(seen) or "it has no IP address"
+    return Problem(
+        f"has no power management, and does not identify itself to the run ({details})",
+        "let the run's pods reach its Talos API, or waive this and reboot it by hand",
+        uncertain=may_recover,
+    )

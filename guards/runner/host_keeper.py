@@ -1,0 +1,173 @@
+"""Follow the hosts that a rollout frees, and reboot those that Sidero cannot.
+
+The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
+read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
+installation that has started since.
+"""
+
+from contextlib import closing
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from guards.core.freed import FreedHost, HostStage
+from guards.core.hosts import reboots
+from guards.core.hosts.tracking import (
+    is_any_host_awaited,
+    left_hosts,
+    reads_servers,
+    with_host,
+    with_next_hosts,
+    with_servers,
+)
+from guards.core.poll import Poll
+from guards.core.remediation.credential import unusable
+from guards.core.verdict import Finding, Verdict
+from guards.kube.access import CLUSTER
+from guards.kube.capi.rows import cluster_row
+from guards.kube.errors import KubeError
+from guards.kube.lease.lock import Lost
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+from guards.parameters import RebootMode, Scope
+from guards.probes.sidero_servers import boot_service_nodes, read_servers
+from guards.runner.own_workflow import OwnWorkflow
+from guards.runner.renewal import FRESH
+from guards.runner.revocation import Withheld
+from guards.runner.session import LeaseSession
+from guards.shared.text import printable
+from guards.shared.values import Installation
+from guards.talos.ports import TalosError, TalosHosts, Unproven
+
+READ_EVERY = timedelta(seconds=10)
+"""How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
+
+
+@dataclass
+class HostKeeper:
+    """Keeps `RunState.freed_hosts` for one step. Not thread-safe."""
+
+    cluster: ManagementCluster
+    clock: Clock
+    journal: Journal
+    session: LeaseSession
+    talos: TalosHosts | None
+    _read_at: datetime | None = None
+    _tried_at: datetime | None = None
+
+    def before_decision(self, poll: Poll) -> Poll:
+        """Return the poll with the next hosts recorded, and with the freed ones at their current stage."""
+        poll = with_next_hosts(poll)
+        if _identified(poll):
+            self.session.renew_and_store(poll)  # no permit is granted until the Lease has the installation
+        if not _follows(poll) or not _is_due(self._read_at, poll):
+            return poll
+        self._read_at = poll.now
+        try:
+            servers = read_servers(self.cluster, [host.server for host in left_hosts(poll)])
+        except KubeError as error:
+            self.journal.say(poll.now, Finding("freed-host", f"the Servers cannot be read: {type(error).__name__}"))
+            return poll
+        return with_servers(poll, servers)
+
+    def after_decision(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
+        """Reboot a host if one is due. A step that ends reboots none, because nothing would follow it."""
+        if verdict.exit is not None or not _follows(poll):
+            return poll, verdict
+        due = reboots.due_hosts(poll)
+        if due and _is_due(self._tried_at, poll):
+            self._tried_at = poll.now
+            for host in due:
+                poll = self._attend(poll, host)
+        if due or is_any_host_awaited(poll):
+            verdict = replace(verdict, poll_within=min(verdict.poll_within, READ_EVERY))
+        return poll, verdict
+
+    def _attend(self, poll: Poll, host: FreedHost) -> Poll:
+        try:
+            talos = self._usable_client(poll)
+            answer = reboots.old_installation(host, talos.identify({host.server: host.addresses})[host.server])
+            if isinstance(answer, str):
+                # After a request, silence is what a host on its way to the agent looks like.
+                return with_host(poll, replace(host, obstacle="" if host.reboots else answer))
+            if reboots.has_booted_again(host, answer):
+                returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
+                return with_host(poll, returned)
+            _withhold_for(reboots.why_no_more(host))
+            return self._reboot(poll, host, talos, answer)
+        except (Withheld, TalosError, KubeError, Lost) as error:
+            obstacle = printable(str(error), 400)
+            self.journal.say(poll.now, Finding("freed-host", f"{host} is not rebooted: {obstacle}"))
+            return with_host(poll, replace(host, obstacle=obstacle))
+
+    def _usable_client(self, poll: Poll) -> TalosHosts:
+        if self.talos is None:
+            raise Withheld("this pod has no Talos client")
+        _withhold_for(unusable(self.talos.credential(), self.clock.now(), poll.parameters))
+        return self.talos
+
+    def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, answer: Installation) -> Poll:
+        if host.scope is Scope.CONTROL_PLANE:
+            _withhold_for(reboots.why_etcd_needs_it(talos.ask(reboots.etcd_peers(poll, host))))
+        with closing(talos.connect_to(answer)) as channel:
+            began_at = self.clock.now()
+            _withhold_for(reboots.why_still_needed(poll, host, boot_service_nodes(self.cluster)))
+            self._require_authority(poll)
+            self._require_released(host)
+            host = self._recorded(poll, host, answer)
+            try:
+                self._require_released(host)  # again, because the Lease's write may have taken long
+                if self.clock.now() - began_at > FRESH:
+                    raise Withheld("the API server answers too slowly for current checks")
+                channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
+            except Unproven:
+                result = f"{host} may be rebooting: it did not answer the request"
+            except (Withheld, TalosError, KubeError) as error:
+                host = replace(host, obstacle=printable(str(error), 400))
+                result = f"{host} is not rebooted: {host.obstacle}"
+            else:
+                result = f"rebooted {host}, which {host.machine} has left, so that Sidero wipes it"
+        self.journal.line(self.clock.now(), Finding("freed-host", result))
+        return with_host(poll, host)
+
+    def _require_authority(self, poll: Poll) -> None:
+        parameters = poll.parameters
+        _withhold_for(self.session.why_not)
+        OwnWorkflow(self.cluster, self.session).require_running()
+        cluster = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
+        _withhold_for(reboots.why_stopped(cluster_row(cluster, self.cluster.served_version(CLUSTER))))
+
+    def _require_released(self, host: FreedHost) -> None:
+        _withhold_for(reboots.why_not_released(read_servers(self.cluster, [host.server]).get(host.server)))
+
+    def _recorded(self, poll: Poll, host: FreedHost, answer: Installation) -> FreedHost:
+        """Record the request before it is sent. The write is a compare-and-swap, so it also proves the Lease."""
+        now = poll.snapshot.server_time
+        recorded = replace(
+            host,
+            stage=HostStage.REBOOTED,
+            since=host.since if host.reboots else now,
+            reboots=host.reboots + 1,
+            rebooted_at=now,
+            boot_time=answer.boot_time,
+            obstacle="",
+        )
+        if not self.session.store(self.session.ledger(with_host(poll, recorded))):
+            raise Withheld("the request could not be recorded in the Lease")
+        return recorded
+
+
+def _follows(poll: Poll) -> bool:
+    return bool(left_hosts(poll)) and reads_servers(poll)
+
+
+def _identified(poll: Poll) -> bool:
+    return any(host.installation and host.stage is HostStage.IN_USE for host in poll.memory.freed_hosts.values())
+
+
+def _is_due(last: datetime | None, poll: Poll) -> bool:
+    return last is None or poll.now - last >= READ_EVERY
+
+
+def _withhold_for(reason: str | None) -> None:
+    if reason:
+        raise Withheld(reason)
