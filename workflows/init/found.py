@@ -19,6 +19,7 @@ from workflows.doctor.checks import providers
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
 from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVENT_BUS, EVERYWHERE, NAMESPACE, POLICY
 from workflows.init import advice, talosctl
+from workflows.init.hosts import notes_on_hosts
 from workflows.site import Site
 from workflows.site.clusters import Exempt
 from workflows.site.installation import Argo
@@ -85,10 +86,11 @@ def clusters(client: Client, controllers: list[Object], site: Site | None = None
     exempt = {(each.namespace, each.name): each.exempt for each in site.clusters} if site else {}
     listed = cache(lambda kind: client.list(kind, EVERYWHERE, "", dict))
     has_policies = _serves(client, POLICY)
+    reboots_hosts = site is not None and site.hosts.reboot_freed
     for each in listed(CLUSTER):
         key = _key(each, text(each, "metadata", "name"))
         try:
-            yield _cluster(client, each, listed, controllers, has_policies, exempt.get(key, Exempt()))
+            yield _cluster(client, each, listed, controllers, has_policies, exempt.get(key, Exempt()), reboots_hosts)
         except (Malformed, NotServed) as error:
             yield Cluster(*key, (), notes=(str(error),))
 
@@ -100,6 +102,7 @@ def _cluster(  # noqa: PLR0913 - what `clusters` reads once for all Clusters
     controllers: list[Object],
     has_policies: bool,
     exempt: Exempt,
+    reboots_hosts: bool,
 ) -> Cluster:
     key = _key(item, text(item, "metadata", "name"))
     workers, machines = (
@@ -123,6 +126,8 @@ def _cluster(  # noqa: PLR0913 - what `clusters` reads once for all Clusters
     enforce, reasons = advice.gating(adapter, control_plane, machines, found, has_policies)
     own = () if exempt.control_plane else advice.strategy_edits(item, control_plane, adapter, enforce=enforce)
     notes = (*reasons, *own, *edits(enforce=enforce))
+    if enforce and not reboots_hosts:
+        notes += tuple(notes_on_hosts(client, machines))
     account = advice.service_account(adapter, found)
     talos = talosctl.release(adapter, control_plane, machines)
     return Cluster(*key, _machine_kinds(client, templates), enforce, notes, adapter.provider, account, talos)

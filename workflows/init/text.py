@@ -42,6 +42,7 @@ bundle: {bundle:<20} # export overlay/install for kubectl; the RolloutPermit CRD
 
 clusters:                    # with Talos, add overlay, controlPlane and workers to export their manifests too
 {clusters}
+{reboots}\
 remediation:
   enabled: false             # true: reboot, then delete a stuck machine, within maxRemediations
 
@@ -50,6 +51,11 @@ events:
   eventBus: {bus:<16} # in argo.namespace
 """
 HOSTS = "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
+REBOOTS = """\
+hosts:
+  rebootFreed: false         # true: reboot a freed host without a BMC, so that Sidero wipes it: docs/hosts.md
+
+"""
 
 
 def site(
@@ -57,7 +63,9 @@ def site(
 ) -> str:
     """Return the text of the config file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
+    uses_sidero = any(kind.name == "MetalMachine" for cluster in clusters for kind in cluster.machines)
     return FILE.format(
+        reboots=REBOOTS if uses_sidero else "",
         schema=SCHEMA_FILE,
         hosts=HOSTS if bare_metal else "",
         namespace=json.dumps(runs.namespace),
