@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from ci.cluster.pods import CTR
 from tests.system.cluster.labs import labs
 from tests.system.cluster.management import HOOK, Management, Object
 
@@ -53,7 +54,22 @@ def test_step_pod_runs_the_image_built_from_this_checkout(management: Management
     main = next(one for one in pod["status"]["containerStatuses"] if one["name"] == "main")
     spec = next(one for one in pod["spec"]["containers"] if one["name"] == "main")
     assert spec["image"] == management.image
-    assert main["imageID"].split("@")[-1] in {management.digest, config_digest(management)}, main["imageID"]
+    assert running_config(management, main["imageID"]) == config_digest(management), main["imageID"]
+
+
+def running_config(management: Management, image_id: str) -> str:
+    """Return the digest of the config of a container's image.
+
+    containerd treats images with the same config as one. Once another test has pulled this image from a registry, the
+    kubelet reports that copy's manifest, whose layers are compressed.
+    """
+    repository, _, digest = image_id.rpartition("@")
+    if not repository:
+        return digest
+    document = json.loads(management.run(*CTR, "content", "get", digest).stdout)
+    if "manifests" in document:  # an index
+        return running_config(management, f"{repository}@{document['manifests'][0]['digest']}")
+    return str(document["config"]["digest"])
 
 
 def config_digest(management: Management) -> str:
