@@ -85,6 +85,7 @@ OF_A_CHANGE = (
     teardown.teardown,
     hosts.hosts,
     hosts.node_reuse,
+    hosts.server_reference,
     successors.steps,
 )
 NOBODY = "; nothing in this tree applies it"

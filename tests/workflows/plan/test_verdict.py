@@ -135,6 +135,20 @@ def test_template_with_node_reuse_must_outlast_the_rollout(reuse, by, expected, 
     assert (len(found.clusters[0].pools), levels(found, "reference")) == (2, expected)
 
 
+@pytest.mark.parametrize(("field", "expected"), [("serverRef", ["warning"]), ("serverClassRef", [])])
+def test_rollout_onto_a_named_server_gets_a_warning_about_its_wipe(field, expected, tmp_path: Path) -> None:
+    objects = []
+    for item in yaml.safe_load_all(CLUSTER):
+        is_template = item["kind"] == "MetalMachineTemplate"
+        objects.append(put(item, ("spec", "template", "spec"), {field: {"name": "s1"}}) if is_template else item)
+    before = yaml.safe_dump_all(objects)
+    for item in objects:
+        if (item["kind"], item["metadata"]["name"]) == ("MachineDeployment", "homelab-workers"):
+            item["spec"]["template"]["spec"]["version"] = "v1.35.0"
+    commits = of_files(commit(tmp_path, before, yaml.safe_dump_all(objects)))
+    assert levels(commits, "reference") == expected
+
+
 def test_old_fault_counts_only_for_the_pool_that_has_it(tmp_path: Path) -> None:
     faulty = CLUSTER.replace("machine: {install:", "machin: {install:")  # in the template of the workers
     assert of_files(commit(tmp_path / "a", newer("workers", "v1.36.0", faulty)["lab/all.yaml"], faulty)).exit == 3
