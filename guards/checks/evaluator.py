@@ -11,7 +11,7 @@ from guards.checks.outcome import SEEN_LIMIT, TIMEOUT, Outcome, State, Unusable
 from guards.checks.session import WorkloadCluster, session
 from guards.kube.api.endpoint import Connection
 from guards.kube.errors import KubeError
-from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck
+from guards.shared.check_specs import Check, LinstorCheck, ObjectCheck, PrometheusCheck
 from guards.shared.text import printable
 
 
@@ -37,6 +37,8 @@ class Evaluator:
             if isinstance(source, PrometheusCheck):
                 with TemporaryDirectory() as folder:
                     outcome = prometheus.evaluate(source, self.secrets, Path(folder))
+            elif isinstance(source, LinstorCheck):
+                outcome = self._linstor(source)
             else:
                 outcome = self._objects(source)
         except (Unusable, ValueError) as error:
@@ -44,6 +46,13 @@ class Evaluator:
         except (CelMissing, KubeError, OSError) as error:
             outcome = Outcome(State.UNKNOWN, str(error))
         return replace(outcome, seen=printable(outcome.seen, SEEN_LIMIT))
+
+    def _linstor(self, source: LinstorCheck) -> Outcome:
+        # Building the models of its API takes time and memory, which only a cluster with LINSTOR should spend.
+        from guards.checks.linstor import health, reading
+
+        with self._workload.session(source.secret, self.timeout) as client:
+            return health.evaluate(reading.read_state(client, source.linstor_namespace))
 
     def _objects(self, source: ObjectCheck) -> Outcome:
         expression = self._expression = self._expression or Expression(source.expression)

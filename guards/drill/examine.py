@@ -31,7 +31,7 @@ from guards.runner.notifier import Receiver
 from guards.shared.check_specs import decode
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL
-from guards.shared.preconditions import is_waived, parse_probes
+from guards.shared.preconditions import Probe, is_waived, parse_probes
 from guards.shared.trials import ROWS
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
@@ -83,10 +83,16 @@ class Drill:
         for probe, outcomes in probed.probed.outcomes.items():
             item = f"precondition {probe}"
             left = [each for each in outcomes if not is_waived(self.parameters.waive, each.rule, each.name)]
+            # A storage system's warning is no guess: the rule was evaluated, and is met.
+            risks = [each for each in left if each.is_warning and probe is Probe.STORAGE]
+            left = [each for each in left if each not in risks]
             if held := [str(finding(each)) for each in left if each.status is not Status.SKIPPED]:
                 yield DrillRow(item, "bad", _few(held), self._next(held[0], "plan"))
             elif left:
                 yield DrillRow(item, "unknown", _few([f"not checked: {e.text}" for e in left]), self._next("", "plan"))
+            elif risks:
+                warnings = [f"warning: {risk.text}" for risk in risks]
+                yield DrillRow(item, "good", f"met for every pool\n{_few(warnings)}")
             else:
                 yield DrillRow(item, "good", "met for every pool" + (f"; {len(outcomes)} waived" if outcomes else ""))
         of_probes = {rule for rules in RULES_OF.values() for rule in rules}

@@ -5,6 +5,7 @@ from typing import TypeVar
 
 from guards.checks.outcome import Unusable
 from guards.checks.session import WorkloadCluster
+from guards.core.gate.conditions.preconditions import pools_to_replace
 from guards.core.gate.machines.order import living
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
@@ -13,6 +14,8 @@ from guards.kube.api.client import Client
 from guards.kube.capi.drains import drain_timeout
 from guards.kube.errors import KubeError
 from guards.kube.fields import annotation
+from guards.kube.fields import text as text_at
+from guards.kube.ports import Object
 from guards.probes.context import SECONDS, Context
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
@@ -41,6 +44,10 @@ def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
     for name, text in () if isinstance(found, str) else (each for system in found for each in system.unchecked):
         fix = safe("to have it checked, connect the cluster again", _connect(context))
         yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, remedies=(fix,))
+    if not isinstance(found, str) and _reports_for_the_cluster(context, pool):
+        for system in found:
+            for name, text in system.warnings:
+                yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, is_warning=True)
 
 
 def systems(context: Context) -> list[Copies] | str:
@@ -62,11 +69,31 @@ def from_workload(context: Context, secret: str, read: Callable[[Client], T]) ->
 
 
 def drains_without_limit(context: Context, machine: Machine) -> bool:
-    listed = context.listed(MACHINE, context.namespace, f"{CLUSTER_LABEL}={context.snapshot.cluster.name}")
-    if (item := listed.get(machine.name)) is None:
+    if (item := _object_of(context, machine)) is None:
         return False
     version = context.cluster.served_version(MACHINE)
     return annotation(item, _NOT_DRAINED) is None and drain_timeout(item, version, ("spec",)) is None
+
+
+def _object_of(context: Context, machine: Machine) -> Object | None:
+    listed = context.listed(MACHINE, context.namespace, f"{CLUSTER_LABEL}={context.snapshot.cluster.name}")
+    return listed.get(machine.name)
+
+
+def _applies(context: Context, machine: Machine, hold: LastCopy) -> bool:
+    if hold.only_blocks_drain:
+        return drains_without_limit(context, machine)
+    if hold.only_on_sidero:
+        return text_at(_object_of(context, machine) or {}, "spec", "infrastructureRef", "kind") == "MetalMachine"
+    if hold.unless_annotated:
+        return annotation(_object_of(context, machine) or {}, hold.unless_annotated) is None
+    return True
+
+
+def _reports_for_the_cluster(context: Context, pool: Pool) -> bool:
+    """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
+    rolling = [other for other in pools_to_replace(context.snapshot) if context.parameters.covers(other.scope)]
+    return not rolling or rolling[0] == pool
 
 
 def _uncovered(context: Context) -> list[LastCopy] | str:
@@ -98,7 +125,7 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
         return
     for machine in living(context.snapshot.machines_in(pool)):
         for each in (each for each in found if each.node == machine.node):
-            if each.only_blocks_drain and not drains_without_limit(context, machine):
+            if not _applies(context, machine, each):
                 continue
             remedies = tuple(in_workload_cluster(one) if one.commands else one for one in each.remedies)
             yield Outcome(

@@ -14,6 +14,8 @@ SECRETS_FOLDER = "/var/run/capi-rollout/checks"
 _TENANT_ID = r"[A-Za-z0-9!_.*'()-]{1,150}"
 TENANT = rf"^{_TENANT_ID}(\|{_TENANT_ID})*$"
 """Mimir's tenant IDs, joined with `|` for a federated query. The value is sent as a header."""
+LINSTOR_SERVICE = "linstor-controller:3370"
+"""The Service and port of LINSTOR's REST API, as the path of the service proxy and RBAC name them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,10 +66,19 @@ class PrometheusCheck:
 
 
 @dataclass(frozen=True, slots=True)
+class LinstorCheck:
+    """The check of a `linstor` entry, which counts the copies of every volume. `checks` has no key for it."""
+
+    linstor_namespace: str
+    secret: str
+    """The name of the Secret with the workload cluster's kubeconfig."""
+
+
+@dataclass(frozen=True, slots=True)
 class Check:
     name: str
     stable_seconds: int
-    source: ObjectCheck | PrometheusCheck
+    source: ObjectCheck | PrometheusCheck | LinstorCheck
     pool: str = ""
     """The pool to which the check applies: `control-plane` or `workers/NAME`. Empty if it applies to all pools."""
     skip_for_repair: bool = False
@@ -111,7 +122,7 @@ def decode(text: str) -> tuple[Check, ...]:
 
 
 def _check(source: dict[str, Any], **rest: Any) -> Check:
-    kind = PrometheusCheck if "query" in source else ObjectCheck
+    kind = PrometheusCheck if "query" in source else LinstorCheck if "linstor_namespace" in source else ObjectCheck
     check = Check(source=kind(**source), **rest)
     for part in (check, check.source):
         for name, expected in get_type_hints(type(part)).items():

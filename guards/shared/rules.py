@@ -447,7 +447,7 @@ PRECONDITIONS = {
     ),
     "last-copy": Rule("a machine may hold the only copy of a `storage` entry's data; the run waits at that machine"),
     "storage-setup": Rule(
-        "a storage system's setup would stop a machine's drain or steps; the run waits at that machine"
+        "a storage system's setup would stop a machine's drain, steps or rebuild; the run waits at that machine"
     ),
 }
 """A description of each way in which a precondition can fail, keyed by rule ID.

@@ -17,6 +17,7 @@ class StorageKind(StrEnum):
     ROOK = "rook"
     LONGHORN = "longhorn"
     CLOUDNATIVEPG = "cloudnativepg"
+    LINSTOR = "linstor"
 
 
 class Disks(StrEnum):
@@ -26,7 +27,12 @@ class Disks(StrEnum):
     KEPT = "kept"
 
 
-NAMESPACES = {StorageKind.ROOK: "rook-ceph", StorageKind.LONGHORN: "longhorn-system", StorageKind.CLOUDNATIVEPG: ""}
+NAMESPACES = {
+    StorageKind.ROOK: "rook-ceph",
+    StorageKind.LONGHORN: "longhorn-system",
+    StorageKind.CLOUDNATIVEPG: "",
+    StorageKind.LINSTOR: "piraeus-datastore",
+}
 """The default namespace of each system."""
 ACCESS = "access"
 """The argument of `python -m guards.storage` that only verifies the permissions of later steps."""

@@ -23,6 +23,10 @@ class LastCopy:
     """`storage-setup` if nothing would be lost, but the Node's drain or steps could not finish."""
     only_blocks_drain: bool = False
     """Whether it is harmless to a Machine that skips its drain, or has a timeout for it."""
+    only_on_sidero: bool = False
+    """Whether it applies only to a Machine of Sidero Metal, which wipes every disk of a host."""
+    unless_annotated: str = ""
+    """The annotation of a Machine to which it does not apply."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +52,8 @@ class Copies:
     """It is only reported. The checks hold the rollout."""
     unchecked: tuple[tuple[str, str], ...] = ()
     """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
+    warnings: tuple[tuple[str, str], ...] = ()
+    """The name and the text of each risky setting that holds nothing."""
 
 
 def copies_of(entry: Entry, reader: Client) -> Copies:

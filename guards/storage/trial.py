@@ -42,7 +42,8 @@ def tried(entry: Entry, phase: Phase, accounts: Accounts, say: Callable[[str], N
 
 def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
-    verb = "destroy" if call.entry.disks is Disks.WIPED else "destroy nothing, and wait for"
+    destroys = call.entry.disks is Disks.WIPED and profile_of(call.entry).changes_anything
+    verb = "destroy" if destroys else "destroy nothing, and wait for"
     records = {node: system.record(replace(call, values={**call.values, "node": node})) for node in nodes[:MOST_NODES]}
     yield from (f"after {node} it would {verb} {system.describe(found)}" for node, found in records.items() if found)
     if not any(records.values()):

@@ -17,8 +17,10 @@ SIGNS = {
     StorageKind.ROOK: Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",)),
     StorageKind.LONGHORN: Kind("Node", "longhorn.io", "nodes", ("v1beta2",)),
     StorageKind.CLOUDNATIVEPG: Kind("Cluster", "postgresql.cnpg.io", "clusters", ("v1",)),
+    StorageKind.LINSTOR: Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",)),
 }
 """The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
+SERVICE = Kind("Service", "", "services", ("v1",))
 CHOICE = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
 )
@@ -89,9 +91,20 @@ def _proposed(kind: StorageKind, in_use: set[str], configured: Collection[Entry]
 
 def _namespaces(client: Client, kind: StorageKind) -> set[str]:
     try:
+        if kind is StorageKind.LINSTOR:
+            return _linstor_namespaces(client)
         return set(client.list(SIGNS[kind], "", "", _namespace_with_data)) - {""}
     except NotServed:
         return set()
+
+
+def _linstor_namespaces(client: Client) -> set[str]:
+    """Satellites have no namespace, so this finds the controller's Service."""
+    if not client.list(SIGNS[StorageKind.LINSTOR], "", "", lambda _: None):
+        return set()
+    found = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", _namespace_with_data)
+    # An external controller has no Service. The entry then holds every machine, which is safer than no entry.
+    return set(found) or {NAMESPACES[StorageKind.LINSTOR]}
 
 
 def _namespace_with_data(item: Object) -> str:

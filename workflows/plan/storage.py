@@ -41,7 +41,8 @@ def in_place_insights(cluster: ManagementCluster, parameter: str) -> Iterator[In
 
 def _expansion(entry: Entry) -> Iterator[str]:
     profile, checks = profile_of(entry), checks_in(entry)
-    grace = f"discarded after {_duration(entry.grace_seconds)}" if entry.disks is Disks.WIPED else "never discarded"
+    discards = entry.disks is Disks.WIPED and profile.changes_anything
+    grace = f"discarded after {_duration(entry.grace_seconds)}" if discards else "never discarded"
     where = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
     yield "; ".join(filter(None, (f"{where}, disks {entry.disks}, copies are {grace}", profile.tested)))
     reads = (*map(_read_by, checks), *profile.reads, *(STEP_READS if profile.steps else ()))

@@ -23,18 +23,20 @@ class Storage(Part):
     """
 
     kind: Annotated[str, Field(pattern=STORAGE_KIND)]
-    """`rook`, `longhorn` or `cloudnativepg`.
+    """`rook`, `longhorn`, `cloudnativepg` or `linstor`.
 
-    Longhorn was tried once with its controllers and webhooks; no volume was ever attached or rebuilt.
+    Longhorn was tried once with its controllers and webhooks; no volume was ever attached or rebuilt. The entry for
+    LINSTOR only reads, and was tested only against a stand-in; no real LINSTOR has run.
     """
     disks: Annotated[str, Field(pattern=DISKS)]
     """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.
     With `kept`, nothing is destroyed, and the rollout waits for them to return.
     """
     namespace: Name | None = None
-    """Namespace of the Ceph cluster or of Longhorn. Defaults to `rook-ceph` or `longhorn-system`.
+    """Namespace of the Ceph cluster, of Longhorn or of LINSTOR's controller.
 
-    For `cloudnativepg`, the namespace of the databases. The default is all namespaces.
+    Defaults to `rook-ceph`, `longhorn-system` or `piraeus-datastore`. For `cloudnativepg`, the namespace of the
+    databases. The default is all namespaces.
     """
     grace: Annotated[Duration, AfterValidator(_usable_grace)] = "5m"
     """How long a disk that survived may take to return once the new Node is Ready. Nothing is discarded earlier."""

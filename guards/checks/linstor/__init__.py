@@ -1,0 +1,5 @@
+"""LINSTOR under the Piraeus operator, whose Kubernetes objects do not report its replicas.
+
+`controller` asks its REST API, `reading` joins the responses with Kubernetes objects into a `state.State`, and `health`
+is the check. `guards.storage.linstor` builds the rest of the `storage` entry on the same state.
+"""

@@ -1,0 +1,126 @@
+"""GET requests to LINSTOR's controller, through the API server's service proxy.
+
+Responses hold DRBD's shared secrets and the passwords of drives. So the models below keep only the fields that a rule
+needs, and no error quotes a response. The names of objects are the only text that reaches a message.
+"""
+
+import re
+from typing import Annotated, TypeVar
+
+from pydantic import AliasPath, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
+
+from guards.kube.api.client import Client
+from guards.kube.api.transport import TooLarge
+from guards.kube.errors import Forbidden, KubeError, Malformed, Unreachable
+from guards.shared.check_specs import LINSTOR_SERVICE
+
+T = TypeVar("T")
+Name = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,254}$")]
+"""The name of an object. It is safe in a message and in a shell command."""
+EVACUATION_ACTION = "linstor.csi.linbit.com/evacuation-action"
+
+
+class _Row(BaseModel):
+    model_config = ConfigDict(frozen=True, strict=True, hide_input_in_errors=True)
+
+
+class Properties(_Row):
+    """The properties of the controller, a resource group or a resource definition. None if they are not set there."""
+
+    balancing: str | None = Field(default=None, validation_alias="BalanceResourcesEnabled")
+    balancing_interval: str | None = Field(default=None, validation_alias="BalanceResourcesInterval")
+    balancing_grace: str | None = Field(default=None, validation_alias="BalanceResourcesGracePeriod")
+    initial_sync: str | None = Field(default=None, validation_alias="DrbdOptions/ForceInitialSync")
+    evacuation_action: str | None = Field(default=None, validation_alias=f"Aux/{EVACUATION_ACTION}")
+
+
+class NodeRow(_Row):
+    name: Name
+    connection_status: str = ""
+    flags: list[str] = []
+    uname: str = Field("", validation_alias=AliasPath("props", "NodeUname"))
+    autoplace_target: str = Field("", validation_alias=AliasPath("props", "AutoplaceTarget"))
+
+
+class _Report(_Row):
+    ret_code: int
+
+
+class PoolRow(_Row):
+    storage_pool_name: Name
+    node_name: Name
+    provider_kind: str
+    total_capacity: int | None = None
+    free_capacity: int | None = None
+    reports: list[_Report] = []
+
+
+class GroupRow(_Row):
+    name: Name
+    props: Properties = Properties()
+    place_count: int | None = Field(None, validation_alias=AliasPath("select_filter", "place_count"))
+    pools: list[str] = Field([], validation_alias=AliasPath("select_filter", "storage_pool_list"))
+
+
+class DefinitionRow(_Row):
+    name: Name
+    resource_group_name: Name
+    flags: list[str] = []
+    props: Properties = Properties()
+
+
+class _Volume(_Row):
+    volume_number: int
+    storage_pool_name: str = ""
+    allocated_size_kib: int | None = None
+    disk_state: str | None = Field(None, validation_alias=AliasPath("state", "disk_state"))
+
+
+class _Connection(_Row):
+    connected: bool = False
+
+
+class ResourceRow(_Row):
+    name: Name
+    node_name: Name
+    flags: list[str] = []
+    create_timestamp: int | None = None
+    volumes: list[_Volume] = []
+    top_layer: str = Field(validation_alias=AliasPath("layer_object", "type"))
+    connections: dict[str, _Connection] | None = Field(
+        None, validation_alias=AliasPath("layer_object", "drbd", "connections")
+    )
+
+
+class SnapshotRow(_Row):
+    name: Name
+    resource_name: Name
+    nodes: list[Name] = []
+    flags: list[str] = []
+
+
+def get(client: Client, namespace: str, path: str, shape: TypeAdapter[T]) -> T:
+    """Return the parsed response to a GET of `/v1/PATH`. Raises KubeError."""
+    request = f"GET /v1/{path} of Service {namespace}/{LINSTOR_SERVICE}"
+    try:
+        body = client.raw(f"/api/v1/namespaces/{namespace}/services/{LINSTOR_SERVICE}/proxy/v1/{path}")
+    except KubeError as error:
+        raise _without_the_response(error, request, namespace) from None
+    try:
+        return shape.validate_json(body)
+    except ValidationError:
+        raise Malformed(request, "the response does not match version 1 of LINSTOR's API") from None
+
+
+def _without_the_response(error: KubeError, request: str, namespace: str) -> KubeError:
+    if isinstance(error, TooLarge):
+        return TooLarge(f"{request}: the response is too large; see docs/storage.md#linstor")
+    match = re.search(r": HTTP (\d{3}):", str(error))
+    status = match[1] if match else ""
+    if status == "403":
+        return Forbidden(f"{request}: HTTP 403: the account may not use the proxy of this Service")
+    if status == "401" or status.startswith("3"):
+        return Unreachable(f"{request}: HTTP {status}: a controller that requires TLS or a token is not supported")
+    cause = f"HTTP {status}" if status else "no response"
+    look = f"kubectl -n {namespace} get services,pods -l app.kubernetes.io/component=linstor-controller"
+    return Unreachable(f"{request}: {cause}; in the workload cluster, run: {look}")

@@ -1,0 +1,51 @@
+"""The health check of a `linstor` entry: every volume has its wanted copies, and they are connected. No I/O."""
+
+from itertools import combinations
+
+from guards.checks.linstor.state import Node, State, Volume
+from guards.checks.outcome import SHOWN, Outcome
+from guards.checks.outcome import State as Result
+
+
+def evaluate(state: State) -> Outcome:
+    problems = [problem for problem in map(volume_problem, state.volumes) if problem]
+    problems += [problem for problem in map(_node_problem, state.nodes.values()) if problem]
+    if not problems:
+        return Outcome(Result.PASSING, f"all {len(state.volumes)} LINSTOR volumes have their copies")
+    more = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
+    return Outcome(Result.FAILING, "; ".join(problems[:SHOWN]) + more)
+
+
+def shortage(volume: Volume) -> str:
+    """Return how many copies a volume lacks, or "" if none. After `node lost`, only this count shows the loss."""
+    count = len(volume.copies)
+    return f"{volume} has {count} of {volume.wanted} up-to-date copies" if count < volume.wanted else ""
+
+
+def volume_problem(volume: Volume) -> str:
+    running = [replica for replica in volume.replicas if replica.active]
+    for replica in running:
+        if fault := volume.fault(replica):
+            return f"{shortage(volume) or f'{volume} has a faulty replica'} (on {replica.node.name}, {fault})"
+    if missing := shortage(volume):
+        return missing
+    if not volume.replicated:
+        return ""
+    # The peers come from the replicas, because LINSTOR omits a connection of which it has had no event.
+    for one, other in combinations(running, 2):
+        if not one.has_disk and not other.has_disk:  # DRBD does not connect those
+            continue
+        if not one.is_connected_to(other):
+            return f"{volume} is not connected between {one.node.name} and {other.node.name}"
+    return ""
+
+
+def _node_problem(node: Node) -> str:
+    # A node that `Retain` has left behind matters only if it has replicas, and then their volumes fail.
+    if not node.pools or not node.in_kubernetes:
+        return ""
+    if not node.is_live:
+        return f"LINSTOR node {node.name} is offline or not Ready"
+    if broken := [pool.name for pool in node.pools.values() if not pool.usable]:
+        return f"storage pool {', '.join(broken)} on {node.name} reports an error or has no capacity"
+    return ""

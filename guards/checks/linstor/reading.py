@@ -1,0 +1,224 @@
+"""Read LINSTOR's state with the read-only account."""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from pydantic import TypeAdapter
+
+from guards.checks.linstor import controller
+from guards.checks.linstor.controller import DefinitionRow, GroupRow, NodeRow, PoolRow, Properties, ResourceRow
+from guards.checks.linstor.state import Node, Pool, Replica, Satellite, State, Volume
+from guards.kube.access import Kind
+from guards.kube.api.client import Client
+from guards.kube.errors import NotServed, Unreachable
+from guards.kube.fields import annotation, at, instant, is_deleting, items, required, text, texts
+from guards.kube.ports import Object
+
+SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
+_NODE = Kind("Node", "", "nodes", ("v1",))
+_PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
+_DRIVER = "linstor.csi.linbit.com"
+
+_NODES, _POOLS, _GROUPS = TypeAdapter(list[NodeRow]), TypeAdapter(list[PoolRow]), TypeAdapter(list[GroupRow])
+_RESOURCES, _DEFINITIONS = TypeAdapter(list[ResourceRow]), TypeAdapter(list[DefinitionRow])
+_PROPERTIES = TypeAdapter(Properties)
+
+_ERROR = 0xC000_0000_0000_0000
+"""The bits of `ret_code` that an error sets. A warning sets only the first."""
+_DEFAULT_PERIOD = 3600
+"""The default of both periods of balancing, in seconds."""
+_NOT_RUNNING = frozenset({"DELETE", "DRBD_DELETE", "INACTIVE", "INACTIVATING", "EVICTED"})
+_LOSING_ITS_DISK = frozenset({"EVACUATE", "DISK_REMOVE_REQUESTED", "DISK_REMOVING"})
+_WITHOUT_DISK = frozenset({"DISKLESS", "DRBD_DISKLESS", "TIE_BREAKER"})
+
+
+@dataclass(frozen=True, slots=True)
+class _PersistentVolume:
+    resource: str
+    claim: str
+    evacuation_action: str | None
+
+
+def read_state(client: Client, namespace: str) -> State:
+    """Raises KubeError."""
+    # Each object is read before those that it refers to, so that a new volume is either absent or complete.
+    persistent = [volume for volume in client.list(_PERSISTENT_VOLUME, "", "", _persistent_volume) if volume]
+    satellites = dict(client.list(SATELLITE, "", "", _satellite))
+    resources = controller.get(client, namespace, "view/resources", _RESOURCES)
+    definitions = controller.get(client, namespace, "resource-definitions", _DEFINITIONS)
+    groups = {group.name: group for group in controller.get(client, namespace, "resource-groups", _GROUPS)}
+    defaults = controller.get(client, namespace, "controller/properties", _PROPERTIES)
+    pools = controller.get(client, namespace, "view/storage-pools", _POOLS)
+    node_rows = controller.get(client, namespace, "nodes", _NODES)
+    if not node_rows:  # LINSTOR answers a request that it denies with an empty list
+        raise Unreachable(f"LINSTOR in {namespace} lists no node: it is not set up, or denies access")
+    readiness = dict(client.list(_NODE, "", "", _readiness))
+    nodes = {row.name: _node(row, pools, satellites.get(row.name), readiness.get(row.name)) for row in node_rows}
+
+    rows_of: dict[str, list[ResourceRow]] = defaultdict(list)
+    defined = {definition.name for definition in definitions}
+    for row in resources:
+        if row.name not in defined or row.node_name not in nodes:
+            raise _changed(f"resource {row.name} on {row.node_name}")
+        rows_of[row.name].append(row)
+    # DRBD knows a peer by its host name, which need not be the name of its node.
+    by_host_name = {(row.uname or row.name).lower(): row.name for row in node_rows}
+
+    users: dict[str, list[_PersistentVolume]] = defaultdict(list)
+    for user in persistent:
+        users[user.resource].append(user)
+    volumes = []
+    for definition in definitions:
+        rows = rows_of[definition.name]
+        # A definition without replicas stays for its snapshots. If a PersistentVolume needs it, it is added below.
+        if not rows or "DELETE" in definition.flags:
+            continue
+        if (group := groups.get(definition.resource_group_name)) is None:
+            raise _changed(f"resource {definition.name}")
+        replicas = tuple(_replica(row, rows, nodes[row.node_name], by_host_name) for row in rows)
+        volumes.append(_volume(definition, group, defaults, users.pop(definition.name, []), replicas))
+    volumes += [_without_replicas(user) for user, *_ in users.values()]
+    delay = _period(defaults.balancing_interval) + _period(defaults.balancing_grace)
+    return State(namespace, nodes, tuple(sorted(volumes, key=lambda volume: volume.name)), delay)
+
+
+def _changed(subject: str) -> Unreachable:
+    return Unreachable(f"LINSTOR's lists disagree about {subject}, as they do while it is being deleted")
+
+
+def _persistent_volume(item: Object) -> _PersistentVolume | None:
+    """Return a PersistentVolume of LINSTOR in any phase, because a Released one still has its data."""
+    if text(item, "spec", "csi", "driver") != _DRIVER:
+        return None
+    claim = text(item, "spec", "claimRef", "name")
+    return _PersistentVolume(
+        resource=required(item, "spec", "csi", "volumeHandle").partition("/")[0],  # it may end in /NUMBER
+        claim=claim and f"{text(item, 'spec', 'claimRef', 'namespace')}/{claim}",
+        evacuation_action=annotation(item, controller.EVACUATION_ACTION),
+    )
+
+
+def _satellite(item: Object) -> tuple[str, Satellite]:
+    name = required(item, "metadata", "name")
+    if at(item, "spec", "clusterRef", "externalController") or text(item, "spec", "clusterRef", "clientSecretName"):
+        raise NotServed(
+            f"LinstorSatellite {name} uses an external controller or API TLS, which the entry does not support; "
+            "see docs/storage.md#linstor"
+        )
+    pools = items(item, "spec", "storagePools")
+    return name, Satellite(
+        policy=text(item, "spec", "deletionPolicy") or "Retain",
+        pools=frozenset(text(pool, "name") for pool in pools),
+        pools_with_devices=frozenset(text(pool, "name") for pool in pools if texts(pool, "source", "hostDevices")),
+    )
+
+
+def _readiness(item: Object) -> tuple[str, tuple[bool, datetime | None]]:
+    """Return a Node's name, whether it is Ready, and since when it is not."""
+    name = required(item, "metadata", "name")
+    for condition in items(item, "status", "conditions"):
+        if text(condition, "type") != "Ready":
+            continue
+        if text(condition, "status") == "True":
+            return name, (not is_deleting(item), None)
+        return name, (False, instant(condition, "lastTransitionTime"))
+    return name, (False, None)
+
+
+def _node(
+    row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, readiness: tuple[bool, datetime | None] | None
+) -> Node:
+    ready, down_since = readiness or (False, None)
+    with_disks = [pool for pool in pools if pool.node_name == row.name and pool.provider_kind != "DISKLESS"]
+    return Node(
+        name=row.name,
+        online=row.connection_status == "ONLINE" and {"DELETE", "EVICTED"}.isdisjoint(row.flags),
+        takes_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
+        pools={pool.storage_pool_name: _pool(pool) for pool in with_disks},
+        satellite=satellite,
+        in_kubernetes=readiness is not None,
+        ready=ready,
+        down_since=down_since,
+    )
+
+
+def _pool(row: PoolRow) -> Pool:
+    failed = any(report.ret_code & _ERROR == _ERROR for report in row.reports)
+    # Listing clears the errors of a thick pool, so a missing volume group may show only as a lack of capacity.
+    usable = not failed and (row.total_capacity or 0) > 0
+    return Pool(name=row.storage_pool_name, provider=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0)
+
+
+def _replica(row: ResourceRow, siblings: list[ResourceRow], node: Node, by_host_name: Mapping[str, str]) -> Replica:
+    # A volume that only other replicas list has an unknown state here.
+    states: dict[int, str] = {}
+    for sibling in siblings:
+        states |= {volume.volume_number: "" for volume in sibling.volumes}
+    states |= {volume.volume_number: volume.disk_state or "" for volume in row.volumes}
+    connected = [host.lower() for host, connection in (row.connections or {}).items() if connection.connected]
+    created = max(row.create_timestamp or 0, 0) // 1000
+    return Replica(
+        node=node,
+        uses_drbd=row.top_layer == "DRBD",
+        has_disk=_WITHOUT_DISK.isdisjoint(row.flags),
+        active=_NOT_RUNNING.isdisjoint(row.flags),
+        leaving=not _LOSING_ITS_DISK.isdisjoint(row.flags),
+        temporary="AUTO_DISKFUL" in row.flags,
+        disk_states=frozenset(states.values()),
+        pools=frozenset(volume.storage_pool_name for volume in row.volumes),
+        allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
+        peers=frozenset(by_host_name[host] for host in connected if host in by_host_name),
+        # Until a replica is complete, its timestamp is a placeholder of one second.
+        created_at=datetime.fromtimestamp(created, UTC) if created > 1 else None,
+    )
+
+
+def _volume(
+    definition: DefinitionRow,
+    group: GroupRow,
+    defaults: Properties,
+    users: list[_PersistentVolume],
+    replicas: tuple[Replica, ...],
+) -> Volume:
+    replicated = all(replica.uses_drbd for replica in replicas)
+    levels = (definition.props, group.props, defaults)
+    actions = [_first(user.evacuation_action, *(level.evacuation_action for level in levels)) for user in users]
+    return Volume(
+        resource=definition.name,
+        claim=users[0].claim if users else "",
+        group=group.name,
+        wanted=max(group.place_count or 0, 1) if replicated else 1,
+        replicated=replicated,
+        replicas=replicas,
+        allowed_pools=frozenset(group.pools),
+        balanced=_first(*(level.balancing for level in levels)) != "false",
+        forces_sync=_first(*(level.initial_sync for level in levels)) == "true",
+        deleted_by_evacuation="delete" in actions,
+    )
+
+
+def _without_replicas(user: _PersistentVolume) -> Volume:
+    """Return a volume that Kubernetes has, and of which LINSTOR reports nothing."""
+    return Volume(
+        resource=user.resource,
+        claim=user.claim,
+        group="",
+        wanted=1,
+        replicated=False,
+        replicas=(),
+        allowed_pools=frozenset(),
+        balanced=False,
+        forces_sync=False,
+        deleted_by_evacuation=False,
+    )
+
+
+def _first(*values: str | None) -> str:
+    """Return the value of the most specific level that sets a property, in lower case."""
+    return next((value.lower() for value in values if value), "")
+
+
+def _period(value: str | None) -> int:
+    return int(value) if value and value.isdecimal() else _DEFAULT_PERIOD

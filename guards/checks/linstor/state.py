@@ -1,0 +1,148 @@
+"""What LINSTOR stores where, and which replicas count as copies. No I/O."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pool:
+    """A storage pool with disks."""
+
+    name: str
+    provider: str
+    """Its `provider_kind`, such as `LVM_THIN`."""
+    usable: bool
+    free_kib: int
+
+    @property
+    def is_directory(self) -> bool:
+        return self.provider in ("FILE", "FILE_THIN")
+
+    @property
+    def skips_first_sync(self) -> bool:
+        """Whether a new replica here starts as UpToDate, although it is empty until it has met a peer."""
+        return self.provider != "LVM"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Satellite:
+    """A LinstorSatellite: what Piraeus does when its Node is deleted, and what it sets up on a new one."""
+
+    policy: str
+    pools: frozenset[str]
+    pools_with_devices: frozenset[str]
+    """The pools that have `source.hostDevices`."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Node:
+    """A LINSTOR node, with the Kubernetes Node and the LinstorSatellite of the same name."""
+
+    name: str
+    online: bool
+    takes_replicas: bool
+    pools: Mapping[str, Pool]
+    satellite: Satellite | None
+    in_kubernetes: bool
+    ready: bool
+    down_since: datetime | None
+    """When the Kubernetes Node ceased to be Ready, if that is known."""
+
+    @property
+    def is_live(self) -> bool:
+        return self.online and self.ready
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Replica:
+    """A resource on one node. One without a disk is a client or a tie-breaker."""
+
+    node: Node
+    uses_drbd: bool
+    has_disk: bool
+    active: bool
+    """Whether DRBD is meant to run it."""
+    leaving: bool
+    """Whether LINSTOR is about to remove its disk."""
+    temporary: bool
+    """Whether it got its disk only because a workload runs there (`auto-diskful`)."""
+    disk_states: frozenset[str]
+    """The states of all volumes of the resource. An unknown state is the empty string."""
+    pools: frozenset[str]
+    allocated_kib: int
+    peers: frozenset[str]
+    """The nodes to which it reports a connection."""
+    created_at: datetime | None
+
+    def is_connected_to(self, other: "Replica") -> bool:
+        """Return whether both ends report the connection. A node that is offline reports nothing."""
+        if other.node.name not in self.peers:
+            return False
+        return self.node.name in other.peers or not other.node.online
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Volume:
+    """A resource definition that has replicas, or that a PersistentVolume refers to."""
+
+    resource: str
+    claim: str
+    """`NAMESPACE/NAME` of the claim that has or had it. Empty if there is none."""
+    group: str
+    wanted: int
+    replicated: bool
+    """Whether it uses DRBD."""
+    replicas: tuple[Replica, ...]
+    allowed_pools: frozenset[str]
+    """The pools in which its group places replicas. Empty for any."""
+    balanced: bool
+    """Whether LINSTOR replaces a replica that it has lost."""
+    forces_sync: bool
+    deleted_by_evacuation: bool
+
+    @property
+    def name(self) -> str:
+        """The name by which it is waived."""
+        return self.claim or self.resource
+
+    @property
+    def disks(self) -> list[Replica]:
+        return [replica for replica in self.replicas if replica.has_disk]
+
+    @property
+    def copies(self) -> list[Replica]:
+        """The replicas that have all the data, and will keep it."""
+        return [replica for replica in self.disks if replica.active and not replica.leaving and not self.fault(replica)]
+
+    def fault(self, replica: Replica) -> str:
+        """Return why a replica does not work, or "" if it does."""
+        node = replica.node
+        if not node.in_kubernetes:
+            return "its Node no longer exists"
+        if not node.is_live:
+            return "its Node is not Ready" if node.online else "its satellite is offline"
+        if not replica.has_disk:
+            return ""
+        for name in replica.pools:
+            if name not in node.pools or not node.pools[name].usable:
+                return "its storage pool is not usable"
+        if self.replicated and replica.disk_states != {"UpToDate"}:  # only DRBD reports a disk state
+            return "its disk is not UpToDate"
+        return ""
+
+    def __str__(self) -> str:
+        return f"LINSTOR volume {self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    namespace: str
+    nodes: Mapping[str, Node]
+    volumes: tuple[Volume, ...]
+    balancing_delay: int
+    """The longest time in seconds until balancing replaces a lost replica, unless another one is created meanwhile."""
+
+    def command(self, arguments: str) -> str:
+        """Return the command that runs LINSTOR's client in the workload cluster."""
+        return f"kubectl -n {self.namespace} exec deploy/linstor-controller -- linstor {arguments}"

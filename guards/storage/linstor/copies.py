@@ -1,0 +1,28 @@
+"""The claims that LINSTOR covers, and the volumes and settings that hold a machine."""
+
+from pydantic import TypeAdapter
+
+from guards.checks.linstor import controller
+from guards.checks.linstor.health import shortage
+from guards.checks.linstor.reading import read_state
+from guards.kube.api.client import Client
+from guards.shared.storage import Entry
+from guards.storage.copies import Copies, Shortage
+from guards.storage.linstor import holds, setup
+
+_SNAPSHOTS = TypeAdapter(list[controller.SnapshotRow])
+_NOT_RESTORABLE = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNECT"})
+
+
+def copies(entry: Entry, reader: Client) -> Copies:
+    state = read_state(reader, entry.namespace)
+    listed = controller.get(reader, entry.namespace, "view/snapshots", _SNAPSHOTS)
+    snapshots = [snapshot for snapshot in listed if _NOT_RESTORABLE.isdisjoint(snapshot.flags)]
+    last = (*holds.volumes(state), *holds.snapshots(state, snapshots), *setup.obstacles(state, entry.disks))
+    degraded = [volume for volume in state.volumes if shortage(volume)]
+    return Copies(
+        covered=frozenset(volume.claim for volume in state.volumes if volume.claim),
+        last=last,
+        missing=tuple(Shortage(shortage(volume), holds.look_at(state, volume)) for volume in degraded),
+        warnings=tuple(setup.warnings(state, entry.disks, has_snapshots=bool(snapshots))),
+    )

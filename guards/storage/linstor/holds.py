@@ -1,0 +1,97 @@
+"""The volumes and snapshots that a machine's removal would destroy. No I/O."""
+
+from collections.abc import Iterable, Iterator
+from datetime import timedelta
+
+from guards.checks.linstor.controller import EVACUATION_ACTION, SnapshotRow
+from guards.checks.linstor.state import Replica, State, Volume
+from guards.shared.remedies import Remedy, inspection, safe
+from guards.storage.copies import LastCopy
+
+TIME_TO_CONNECT = timedelta(minutes=5)
+"""How much older than a Node's failure a replica must be, to have met its peer there. It covers a late detection."""
+_NO_USABLE_DATA = frozenset({"Inconsistent", "Diskless"})
+
+
+def volumes(state: State) -> Iterator[LastCopy]:
+    for volume in state.volumes:
+        if not volume.replicas:
+            yield from _unknown_place(state, volume)
+        for replica in volume.replicas:
+            if hold := _hold(state, volume, replica):
+                yield hold
+
+
+def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
+    """A rebuilt replica does not get the snapshots of the one that it replaces."""
+    usable = set()
+    for node in state.nodes.values():
+        if node.is_live and node.pools and all(pool.usable for pool in node.pools.values()):
+            usable.add(node.name)
+    for snapshot in rows:
+        name = f"{snapshot.resource_name}/{snapshot.name}"
+        fix = safe(f"back up snapshot {name}, and then delete it")
+        look = inspection(
+            f"find the copies of snapshot {name}", state.command(f"snapshot list -r {snapshot.resource_name}")
+        )
+        for node_name in snapshot.nodes:
+            if not usable.intersection(snapshot.nodes) - {node_name}:
+                yield LastCopy(node_name, name, f"LINSTOR snapshot {name} is on no other working Node", (look, fix))
+
+
+def look_at(state: State, volume: Volume) -> Remedy:
+    return inspection(f"look at the replicas of {volume}", state.command(f"resource list -r {volume.resource}"))
+
+
+def _has_another_copy(volume: Volume, replica: Replica) -> bool:
+    """Return whether the volume's data is known to exist without this replica."""
+    if not volume.replicated:  # the disks of such a volume are not copies of each other
+        return False
+    return any(_has_the_data_of(replica, copy, volume) for copy in volume.copies if copy is not replica)
+
+
+def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
+    """UpToDate alone proves nothing: a replica that is cut off keeps that state, and an empty thin one begins in it."""
+    if copy.is_connected_to(replica):
+        return True
+    has_no_data = bool(replica.disk_states) and replica.disk_states <= _NO_USABLE_DATA
+    if replica.node.ready and replica.active and not has_no_data:
+        return False  # it may be taking writes that the copy lacks
+    # Nothing can connect to a dead machine, and its repair must be possible.
+    for peer in volume.replicas:
+        is_third = peer is not copy and peer is not replica
+        if is_third and peer.active and peer.node.is_live and not copy.is_connected_to(peer):
+            return False
+    if has_no_data or not any(copy.node.pools[name].skips_first_sync for name in copy.pools):
+        return True
+    down_since = replica.node.down_since
+    return bool(down_since and copy.created_at and copy.created_at + TIME_TO_CONNECT <= down_since)
+
+
+def _hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:
+    node = replica.node
+    # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
+    if volume.deleted_by_evacuation and node.satellite and node.satellite.policy == "Evacuate":
+        text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
+        fix = safe(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
+        return LastCopy(node.name, volume.name, text, (fix,))
+    if not replica.has_disk or _has_another_copy(volume, replica):
+        return None
+    if not volume.replicated:
+        fix = safe(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
+        return LastCopy(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", (fix,))
+    text = f"{volume} has no up-to-date, connected copy on another Node"
+    if len(volume.disks) > 1 or volume.wanted > 1:
+        return LastCopy(node.name, volume.name, text, (look_at(state, volume),))
+    raising = state.command(f"resource-group modify {volume.group} --place-count 2")
+    fix = safe(f"give the volumes of resource group {volume.group} a second replica", raising)
+    return LastCopy(node.name, volume.name, text, (fix,))
+
+
+def _unknown_place(state: State, volume: Volume) -> Iterator[LastCopy]:
+    """LINSTOR omits what it denies access to, so the data may be on any node with disks."""
+    text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
+    fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
+    for node in state.nodes.values():
+        if node.pools:
+            yield LastCopy(node.name, volume.name, text, (look_at(state, volume), fix))

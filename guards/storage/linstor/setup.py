@@ -1,0 +1,158 @@
+"""The settings under which a machine's copies would never be rebuilt, or its deletion would never end. No I/O."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.checks.linstor.state import Node, Replica, Satellite, State, Volume
+from guards.shared.durations import format_duration
+from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.storage import Disks
+from guards.storage.copies import LastCopy
+
+EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
+"""The annotation by which Piraeus keeps a Machine until its Node is empty."""
+LONG_DELAY = 1800
+"""The delay of balancing, in seconds, above which there is a warning."""
+_CONFIGURATION = "the LinstorSatelliteConfiguration"
+
+
+def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
+    for node in state.nodes.values():
+        yield from _of_node(node, disks)
+    for volume in state.volumes:
+        for replica in volume.disks:
+            if _policy(replica.node) == "Delete":
+                yield from _not_rebuilt(state, volume, replica)
+            if _policy(replica.node) == "Evacuate":
+                yield from _not_evacuated(state, volume, replica)
+
+
+def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
+    """Yield the name and the text of each risk that holds nothing."""
+    policies = {_policy(node) for node in state.nodes.values() if node.pools and node.in_kubernetes}
+    if "Retain" in policies:
+        yield "linstor/node-names", "with deletionPolicy Retain, each successor must get its predecessor's Node name"
+    if "Delete" in policies:
+        text = "with deletionPolicy Delete, Piraeus drops a Node's replicas whenever it is deleted, also outside a run"
+        yield "linstor/deleted-nodes", text
+    if "Delete" in policies and state.balancing_delay > LONG_DELAY:
+        delay = format_duration(timedelta(seconds=state.balancing_delay))
+        fix = "lower the controller's BalanceResourcesInterval and BalanceResourcesGracePeriod"
+        yield "linstor/balancing-periods", f"LINSTOR may start each rebuild {delay} late; {fix}"
+    if disks is Disks.WIPED and any(map(_may_skip_a_sync, state.volumes)):
+        text = "LINSTOR skips the full first sync of a replica in a thin or ZFS pool"
+        yield "linstor/first-sync", f"{text}; to copy every block, set DrbdOptions/ForceInitialSync"
+    if disks is Disks.WIPED and has_snapshots:
+        text = "a rebuilt replica may lack its snapshots, and a run then waits at the last Node that has one"
+        yield "linstor/snapshots", text
+
+
+def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
+    if _policy(node) == "Evacuate" and not node.is_live:
+        text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
+        fix = safe(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
+        yield _setup(node, "linstor/offline-evacuation", text, fix)
+    if not node.pools:  # it has nothing to rebuild
+        return
+    if disks is Disks.KEPT:
+        text = f"the entry has disks: kept, but Sidero wipes every disk of {node.name}"
+        fix = safe("set disks: wiped in the linstor entry, export and sync")
+        yield replace(_setup(node, "linstor/kept", text, fix), only_on_sidero=True)
+    if node.satellite is None or node.satellite.policy not in ("Retain", "Delete", "Evacuate"):
+        text = f"{node.name} has no LinstorSatellite with a known deletionPolicy, so its pools may not come back"
+        look = inspection("find out why", "kubectl get linstorsatellites")
+        yield _setup(node, "linstor/satellite", text, look)
+    elif node.satellite.policy == "Retain":
+        yield from _retained(node, disks)
+    else:
+        yield from _registered_anew(node, node.satellite, disks)
+
+
+def _retained(node: Node, disks: Disks) -> Iterator[LastCopy]:
+    """Piraeus builds a volume group or zpool only for a pool that LINSTOR does not know yet."""
+    lost = [pool.name for pool in node.pools.values() if not pool.is_directory]
+    if disks is Disks.WIPED and lost:
+        text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {', '.join(lost)} of {node.name}"
+        fix = safe(f"set deletionPolicy: Evacuate or Delete in {_CONFIGURATION} (docs/storage.md#linstor)")
+        yield _setup(node, "linstor/retain", text, fix)
+
+
+def _registered_anew(node: Node, satellite: Satellite, disks: Disks) -> Iterator[LastCopy]:
+    """With `Delete` and `Evacuate`, LINSTOR forgets the node, and the successor gets only what Piraeus sets up."""
+    lost = []
+    for pool in node.pools.values():
+        needs_devices = disks is Disks.WIPED and not pool.is_directory
+        if pool.name not in (satellite.pools_with_devices if needs_devices else satellite.pools):
+            lost.append(pool.name)
+    if lost:
+        text = f"Piraeus would not create the storage pool {', '.join(lost)} of {node.name} on its successor"
+        devices = ", with source.hostDevices" if disks is Disks.WIPED else ""
+        fix = safe(f"list {', '.join(lost)} under storagePools in {_CONFIGURATION}{devices}")
+        yield _setup(node, "linstor/pools", text, fix)
+    if satellite.policy == "Delete" and disks is Disks.KEPT:
+        text = f"with deletionPolicy Delete, LINSTOR forgets the replicas on the kept disks of {node.name}"
+        yield _setup(node, "linstor/delete", text, safe(f"set deletionPolicy: Retain or Evacuate in {_CONFIGURATION}"))
+    if satellite.policy == "Evacuate":
+        text = f"Piraeus has set no deletion hook on the Machine of {node.name}, so it would go before its evacuation"
+        fix = safe("use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines")
+        yield replace(_setup(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
+
+
+def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
+    """After `node lost`, only balancing adds a replica, and only up to the group's count."""
+    if not volume.replicated:  # `last-copy` holds it
+        return
+    lasting = [disk for disk in volume.disks if disk.active and not disk.leaving and not disk.temporary]
+    if not volume.balanced:
+        text = f"BalanceResourcesEnabled is false for {volume}, so nothing would replace its replica"
+        enable = state.command(f"resource-definition set-property {volume.resource} BalanceResourcesEnabled true")
+        yield _setup(replica.node, volume.name, text, safe(f"turn balancing on for {volume}", enable))
+    elif len(lasting) > volume.wanted:  # manual placement does not set the count
+        text = f"{volume} has {len(lasting)} replicas, but LINSTOR would rebuild only the {volume.wanted} of its group"
+        raising = state.command(f"resource-group modify {volume.group} --place-count {len(lasting)}")
+        fix = safe(f"raise the count of resource group {volume.group}", raising)
+        yield _setup(replica.node, volume.name, text, fix, safe(f"wait until balancing has trimmed {volume}"))
+
+
+def _not_evacuated(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
+    """Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move."""
+    never_ends = f"so the deletion of {replica.node.name} would never end"
+    if not volume.replicated:
+        text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
+        yield _setup(replica.node, volume.name, text, safe(f"move the data of {volume}, and delete its claim"))
+        return
+    if len([copy for copy in volume.copies if copy is not replica]) >= volume.wanted:  # it needs no replacement
+        return
+    if not any(_can_take(node, volume, replica) for node in state.nodes.values()):
+        text = f"no other Node can take a replica of {volume}, {never_ends}"
+        more = safe(f"add a Node with room for {volume}")
+        yield _setup(replica.node, volume.name, text, more, safe(f"set deletionPolicy: Delete in {_CONFIGURATION}"))
+
+
+def _can_take(node: Node, volume: Volume, replica: Replica) -> bool:
+    """Placement constraints such as `replicasOnDifferent` are not evaluated."""
+    if not node.is_live or not node.takes_replicas or any(disk.node is node for disk in volume.disks):
+        return False
+    for pool in node.pools.values():
+        is_allowed = not volume.allowed_pools or pool.name in volume.allowed_pools
+        if is_allowed and pool.usable and pool.free_kib >= replica.allocated_kib:
+            return True
+    return False
+
+
+def _may_skip_a_sync(volume: Volume) -> bool:
+    if not volume.replicated or volume.forces_sync:
+        return False
+    for disk in volume.disks:
+        if any(pool.skips_first_sync for pool in disk.node.pools.values() if pool.name in disk.pools):
+            return True
+    return False
+
+
+def _policy(node: Node) -> str:
+    return node.satellite.policy if node.satellite else ""
+
+
+def _setup(node: Node, name: str, text: str, *remedies: Remedy) -> LastCopy:
+    return LastCopy(node.name, name, text, remedies, "storage-setup")

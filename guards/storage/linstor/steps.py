@@ -1,0 +1,51 @@
+"""What runs around each machine: `guards.storage.steps.System` for LINSTOR. No function returns an action."""
+
+from guards.checks.linstor.reading import read_state
+from guards.storage.capacity import Capacity
+from guards.storage.linstor.successor import require_no_leftover, usable_capacity
+from guards.storage.steps import Action, Call, Record, Refused
+
+
+def record(call: Call) -> Record:
+    node = read_state(call.reader, call.entry.namespace).nodes.get(call.values["node"])
+    return {"pools": sorted(node.pools)} if node and node.pools else {}
+
+
+def describe(record: Record) -> str:
+    return f"the storage pools {', '.join(_pools(record))}"
+
+
+def prepare(call: Call, record: Record) -> list[Action]:
+    return []
+
+
+def discard(call: Call, record: Record) -> list[Action]:
+    """Piraeus drops or moves the replicas, as its `deletionPolicy` says. This only waits for that."""
+    await_return(call, record)
+    return []
+
+
+def await_return(call: Call, record: Record) -> None:
+    """Under the old Node name, `capacity` waits for the pools and the check for the data."""
+    state = read_state(call.reader, call.entry.namespace)
+    require_no_leftover(state, call.values["node"], call.values["successor_node"])
+
+
+def capacity(call: Call, record: Record) -> list[Capacity]:
+    state = read_state(call.reader, call.entry.namespace)
+    return [usable_capacity(state, _pools(record), call.values["successor_node"])]
+
+
+def prompt(call: Call, record: Record) -> list[Action]:
+    return []
+
+
+def release(call: Call, record: Record | None) -> list[Action]:
+    return []
+
+
+def _pools(record: Record) -> list[str]:
+    pools = record.get("pools")
+    if not isinstance(pools, list) or not pools or not all(isinstance(name, str) for name in pools):
+        raise Refused("The record of the LINSTOR node is invalid. Next: check its storage pools by hand", final=True)
+    return pools

@@ -1,0 +1,57 @@
+"""Whether LINSTOR has let go of a replaced machine, and has its storage pools on the successor. No I/O."""
+
+from collections.abc import Iterator
+
+from guards.checks.linstor.state import Node, State
+from guards.shared.remedies import Remedy, inspection, safe
+from guards.storage.capacity import Capacity
+from guards.storage.steps import Refused
+
+
+def require_no_leftover(state: State, old: str, successor: str) -> None:
+    """Raise Refused while replicas belong to a Node name that has not returned. Balancing counts them as present."""
+    if old == successor:
+        return
+    left, needed = 0, []
+    for volume in state.volumes:
+        for replica in volume.replicas:
+            if replica.node.name != old:
+                continue
+            left += 1
+            if replica.has_disk and not any(copy is not replica for copy in volume.copies if volume.replicated):
+                needed.append(volume.name)
+    if not left:
+        return
+    cause = f"LINSTOR still has {left} replicas on {old}, whose machine is gone, and does not replace them"
+    look = inspection(f"list the replicas on {old}", state.command(f"resource list -n {old}"))
+    if needed:
+        rescue = safe(f"start the host with its disks under the Node name {old}")
+        raise Refused(f"{cause}; they are the last of {', '.join(needed[:5])}", remedies=(look, rescue))
+    forget = Remedy(f"if the disks of {old} do not return, drop its replicas", state.command(f"node lost {old}"))
+    raise Refused(cause, remedies=(look, forget))
+
+
+def usable_capacity(state: State, recorded: list[str], successor: str) -> Capacity:
+    """Count the recorded pools that work on the successor. They count by name, as a resource group selects them."""
+    node = state.nodes.get(successor)
+    usable = {pool.name for pool in node.pools.values() if pool.usable} if node and node.is_live else set()
+    missing = [name for name in recorded if name not in usable]
+    return Capacity(
+        what=f"usable LINSTOR storage pools on Node {successor}",
+        found=len(recorded) - len(missing),
+        wanted=len(recorded),
+        causes=tuple(_causes(state, node, successor, missing)),
+        evidence=f"it lacks {', '.join(missing)}" if missing else "",
+    )
+
+
+def _causes(state: State, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
+    describe = f"kubectl describe linstorsatellite {name}"
+    if node is None or not node.is_live:
+        yield inspection(f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe)
+        return
+    if broken := [pool for pool in missing if pool in node.pools]:
+        pools = state.command(f"storage-pool list -n {name}")
+        yield inspection(f"create or repair the volume group or zpool of {', '.join(broken)}", pools)
+    if absent := [pool for pool in missing if pool not in node.pools]:
+        yield inspection(f"check that the hostDevices of {', '.join(absent)} exist on {name} and are empty", describe)
