@@ -18,6 +18,7 @@ from workflows.manifests.hooks import images_in
 
 pytestmark = pytest.mark.thorough
 STORAGE = [{"kind": "rook", "disks": "kept"}, {"kind": "cloudnativepg", "disks": "wiped"}]
+STORAGE += [{"kind": "linstor", "disks": "wiped"}]
 
 
 @pytest.fixture
@@ -34,7 +35,9 @@ def test_commands_work_before_connect_has_run(run: Run, installed: Installation,
     for command in ("verify .", "plan --git HEAD", "status", "submit --dry-run client", "rehearse"):
         result = run(*command.split())
         assert result.exit_code == 0, f"{command}: {result.output}"
-    assert "storage-cloudnativepg: steps: beforeMachine" in " ".join(run("plan").stdout.split())
+    plan = " ".join(run("plan").stdout.split())
+    assert "storage-cloudnativepg: steps: beforeMachine" in plan
+    assert "storage-linstor: namespace piraeus-datastore, disks wiped, copies are never discarded" in plan
     assert "matches the export" in " ".join(run("doctor").stdout.split())
 
 
@@ -50,5 +53,5 @@ def test_image_override_reaches_every_container_and_argo_accepts_the_template(
     built = yaml.safe_load_all((tmp_path / "built.yaml").read_text())
     (template,) = (each for each in built if "synchronization" in each["spec"])  # not the drill's
     steps = [each for each in template["spec"]["templates"] if "-storage-" in each["name"]]
-    assert [image for each in steps for image in images_in(each)] == [other] * 6
+    assert [image for each in steps for image in images_in(each)] == [other] * 8
     subprocess.run([tool("argo"), "lint", "--offline", "--strict", tmp_path / "built.yaml"], check=True)

@@ -38,6 +38,17 @@ def b64(content: bytes) -> str:
     return base64.b64encode(content).decode()
 
 
+def kubeconfig(url: str, cluster: dict[str, Any] | None = None, user: dict[str, Any] | None = None) -> bytes:
+    cluster = {"server": url, "certificate-authority-data": b64(AUTHORITY.crt)} | (cluster or {})
+    document = {
+        "current-context": "x",
+        "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
+        "clusters": [{"name": "c", "cluster": cluster}],
+        "users": [{"name": "u", "user": {"token": TOKEN} | (user or {})}],
+    }
+    return yaml.safe_dump(document).encode()
+
+
 class Source(Faulty):
     """A fake server for health checks to query. `may` holds the (verb, resource) pairs that access reviews allow."""
 
@@ -48,14 +59,7 @@ class Source(Faulty):
         self.secrets = {(KUBECONFIGS, KEY): self.kubeconfig()}
 
     def kubeconfig(self, cluster: dict[str, Any] | None = None, user: dict[str, Any] | None = None) -> bytes:
-        cluster = {"server": self.url, "certificate-authority-data": b64(AUTHORITY.crt)} | (cluster or {})
-        document = {
-            "current-context": "x",
-            "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
-            "clusters": [{"name": "c", "cluster": cluster}],
-            "users": [{"name": "u", "user": {"token": TOKEN} | (user or {})}],
-        }
-        return yaml.safe_dump(document).encode()
+        return kubeconfig(self.url, cluster, user)
 
     def evaluator(self, source: ObjectCheck | PrometheusCheck, management: str = "", **options: Any) -> Evaluator:
         connection = Connection("management", "", lambda: Endpoint(management))

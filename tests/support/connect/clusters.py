@@ -20,7 +20,7 @@ PATH = re.compile(
     r"/(?P<plural>[a-z]+)(?:/(?P<name>[^/]+))?"
 )
 BUILT_IN = {
-    "": ("v1", "Namespace Node Secret ServiceAccount Pod PersistentVolume PersistentVolumeClaim"),
+    "": ("v1", "Namespace Node Secret Service ServiceAccount Pod PersistentVolume PersistentVolumeClaim"),
     "rbac.authorization.k8s.io": ("v1", "Role RoleBinding ClusterRole ClusterRoleBinding"),
     "coordination.k8s.io": ("v1", "Lease"),
     "authorization.k8s.io": ("v1", ""),

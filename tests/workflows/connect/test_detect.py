@@ -49,6 +49,17 @@ def test_connect_proposes_each_system_without_an_entry_and_says_how_far_it_was_t
     assert notes(world) == [rook, longhorn]
 
 
+def test_linstor_is_proposed_in_the_namespace_of_its_controller_and_said_to_be_untried(world: World) -> None:
+    world.workload.put(item("piraeus.io/v1", "LinstorSatellite", "host-1"))
+    (note,) = notes(world)
+    assert note.endswith("- {kind: linstor, disks: wiped|kept}")
+    assert "no real LINSTOR has run" in note
+    labels = {"app.kubernetes.io/component": "linstor-controller"}
+    world.workload.put(item("v1", "Service", "linbit-sds/linstor-controller", metadata={"labels": labels}))
+    (note,) = notes(world)
+    assert note.endswith('- {kind: linstor, namespace: "linbit-sds", disks: wiped|kept}')
+
+
 def test_entry_for_one_namespace_leaves_the_databases_of_the_others_to_propose(world: World) -> None:
     world.workload.put(*POSTGRES)
     world.configure(storage=[{"kind": "cloudnativepg", "disks": "kept", "namespace": "shop"}])

@@ -1,0 +1,136 @@
+"""The steps around a machine: record its pools, and wait until LINSTOR has let go of it and the successor has them."""
+
+import base64
+import json
+from contextlib import closing
+
+import pytest
+
+from guards.exits import Exit
+from guards.shared.hooks import ENTRY, GONE_AT, Phase
+from guards.shared.remedies import Risk
+from guards.shared.storage import encode_storage
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.pod import Pod
+from guards.storage.steps import Refused
+from tests.support.checks.sources import KEY, TLS, kubeconfig
+from tests.support.storage.linstor import SECRET, Pool
+from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
+
+pytestmark = pytest.mark.thorough
+
+MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node": "a"}
+GONE = {GONE_AT: "2020-01-01T00:00:00Z", "successor": "w-2"}
+
+
+@pytest.fixture
+def replacement(client):
+    """Return a function that runs the step before the machine on `a`, and returns the step after it."""
+
+    def begin(entry=WIPED):
+        prepared = run_step(client, entry, Phase.BEFORE_MACHINE, MACHINE)
+        values = MACHINE | GONE | {"prepared": prepared}
+        return lambda node, **more: run_step(
+            client, entry, Phase.AFTER_MACHINE, values | {"successor_node": node} | more
+        )
+
+    return begin
+
+
+def refusal(after, node: str, **values: str) -> Refused:
+    with pytest.raises(Refused) as raised:
+        after(node, **values)
+    return raised.value
+
+
+def test_step_waits_for_every_recorded_pool_by_name_and_only_reads(linstor, api, replacement):
+    linstor.nodes["a"].pools["fast"] = Pool()
+    after = replacement()
+    linstor.leave("a")
+    linstor.join("e")
+    linstor.nodes["e"].pools["other"] = Pool()
+    assert "1 of 2" in refusal(after, "e").cause
+    linstor.nodes["e"].pools["fast"] = Pool()
+    after("e")
+    assert {method for method, _, _ in api.requests} == {"GET"}
+
+
+@pytest.mark.parametrize("change", [{"online": False}, {"pools": {}}, {"pools": {"data": Pool(capacity=0)}}])
+def test_successor_without_a_working_pool_fails_although_the_others_have_healed(linstor, replacement, change):
+    after = replacement()
+    linstor.leave("a")
+    linstor.balance()
+    linstor.sync()
+    linstor.join("e")
+    vars(linstor.nodes["e"]).update(change)
+    assert "0 of 1" in refusal(after, "e").cause
+
+
+def test_retained_pool_returns_with_kept_disks_but_not_with_wiped_ones(linstor, replacement):
+    linstor.policy = linstor.nodes["a"].policy = "Retain"
+    after = replacement(KEPT)
+    linstor.leave("a")
+    linstor.join("a")
+    after("a")
+    linstor.wipe("a")
+    assert "0 of 1" in refusal(after, "a").cause
+
+
+@pytest.mark.parametrize("entry", [WIPED, KEPT])
+@pytest.mark.parametrize(("successor", "node"), [("w-2", "e"), ("", "")])
+def test_replicas_under_a_name_that_does_not_return_must_be_dropped_by_hand(
+    linstor, replacement, entry, successor, node
+):
+    linstor.nodes["a"].policy = "Retain"
+    after = replacement(entry)
+    linstor.leave("a")
+    linstor.join("e")
+    (lost,) = [
+        remedy for remedy in refusal(after, node, successor=successor).remedies if "node lost a" in remedy.command
+    ]
+    assert lost.loss is Risk.DATA
+    linstor.lose("a")
+    after(node, successor=successor)
+
+
+def test_last_replica_is_never_offered_for_dropping(linstor, replacement):
+    linstor.nodes["a"].policy = "Retain"
+    linstor.volume("single", "a")
+    after = replacement(KEPT)
+    linstor.leave("a")
+    linstor.join("e")
+    refused = refusal(after, "e")
+    assert "apps/single" in refused.cause
+    assert "node lost" not in str(refused)
+
+
+def test_machine_without_pools_waits_for_nothing(linstor, replacement):
+    linstor.nodes["a"].pools, linstor.volumes = {}, {}
+    replacement()("e")
+
+
+@pytest.mark.parametrize("pools", [[], "data", [1]])
+def test_invalid_record_is_refused(linstor, client, pools):
+    receipt = json.loads(run_step(client, WIPED, Phase.BEFORE_MACHINE, MACHINE)) | {"record": {"pools": pools}}
+    linstor.leave("a")
+    with pytest.raises(Refused, match="invalid"):
+        run_step(
+            client,
+            WIPED,
+            Phase.AFTER_MACHINE,
+            MACHINE | GONE | {"successor_node": "b", "prepared": json.dumps(receipt)},
+        )
+
+
+def test_pod_needs_only_the_read_only_kubeconfig_and_a_drill_announces_no_destruction(linstor, tmp_path, capsys):
+    def result_of(verb: str, **values: str) -> str:
+        encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED])} | values).encode()).decode()
+        assert Pod(tmp_path, tmp_path / "outputs", tmp_path / "log", pytest.fail).main(verb, encoded) is Exit.DONE
+        return (tmp_path / "outputs/result").read_text()
+
+    with closing(LinstorApi(linstor, TLS)) as api:
+        (tmp_path / KUBECONFIGS).mkdir()
+        (tmp_path / KUBECONFIGS / KEY).write_bytes(kubeconfig(api.url))
+        assert json.loads(result_of("beforeMachine"))["record"] == {"pools": ["data"]}
+        assert "destroy nothing" in result_of("trial afterMachine", nodes="a")
+    assert SECRET not in capsys.readouterr().out

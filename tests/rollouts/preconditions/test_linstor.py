@@ -1,0 +1,190 @@
+"""Whole simulated rollouts on LINSTOR, with the real check, probes and steps. Every replacement wipes its host."""
+
+from collections.abc import Iterator
+from contextlib import closing, nullcontext
+from dataclasses import replace
+
+import pytest
+
+from guards.checks.linstor.health import evaluate
+from guards.checks.linstor.reading import read_state
+from guards.checks.outcome import State
+from guards.checks.session import WorkloadCluster
+from guards.shared.hooks import Phase
+from guards.shared.storage import encode_storage
+from guards.storage.steps import Refused
+from tests.guards.drill.test_examine import drill
+from tests.support.hooks.argo import AFTER, BEFORE, Call
+from tests.support.plan.live import Live
+from tests.support.probes.served import ProbingWithHooks
+from tests.support.rollouts.harness import CP
+from tests.support.status.world import parameters, reader
+from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, diskless
+from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
+from workflows.live.mode import Mode
+from workflows.plan.ahead import look_ahead
+from workflows.plan.document import of_cluster
+from workflows.site.storage_expansion import checks_in
+
+pytestmark = pytest.mark.thorough
+
+WORKERS = ["w-1", "w-2", "w-3", "w-4"]
+ENTRY = {"preconditions": "storage", "storage": encode_storage([WIPED])}
+BALANCING, SYNC = 600, 300
+"""The seconds between two rounds of balancing, and the seconds that a sync takes. Both outlast a replacement."""
+
+
+@pytest.fixture
+def api(monkeypatch: pytest.MonkeyPatch) -> Iterator[LinstorApi]:
+    """Four workers with a ring of volumes of two replicas, and a tie-breaker on a control-plane Node."""
+    linstor = Linstor(*WORKERS)
+    for name in CP:
+        linstor.join(name, with_disks=False)
+    for number, name in enumerate(WORKERS):
+        linstor.volume(f"data-{number}", name, WORKERS[number - 1]).replicas["cp-1"] = diskless("TIE_BREAKER")
+    with closing(LinstorApi(linstor)) as server, closing(server.client()) as client:
+        monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(client))
+        server.reader = client
+        yield server
+
+
+class OnLinstor(ProbingWithHooks):
+    """A simulated cluster whose Nodes come and go in LINSTOR too."""
+
+    def __init__(self, api: LinstorApi, *changed: str) -> None:
+        super().__init__(*changed, workers={"w": 4}, hooks={"": {BEFORE: [WIPED.name], AFTER: [WIPED.name]}})
+        self.linstor, self.client = api.linstor, api.reader
+        self.fewest_copies = 2
+        self.successors_have_disks = True
+        self.seconds_of[AFTER] = 30
+        self._health: dict[str, bool] = {}
+        self.checks = dict.fromkeys(checks_in(WIPED), self._is_healthy)
+        self.result_of = self._step
+        self.each_event.append(self._follow_the_nodes)
+        self._balance()
+
+    def finish(self, call: Call) -> None:
+        if call.phase == AFTER:
+            try:
+                self._step(call)
+            except Refused:
+                self.fail(AFTER)
+        super().finish(call)
+
+    def _step(self, call: Call) -> str:
+        values = call.values | ({"gone_at": "2020-01-01T00:00:00Z"} if call.phase == AFTER else {})  # no grace period
+        return run_step(self.client, WIPED, Phase(call.phase), values)
+
+    def _is_healthy(self) -> bool:
+        if (state := repr(vars(self.linstor))) not in self._health:  # reading every five seconds would take minutes
+            self._health[state] = evaluate(read_state(self.client, NAMESPACE)).state is State.PASSING
+        return self._health[state]
+
+    def _follow_the_nodes(self) -> None:
+        present = {machine.node.name for machine in self.machines() if machine.node}
+        for name in sorted(present - self.linstor.nodes.keys()):
+            self.linstor.join(name, with_disks=name.startswith("w") and self.successors_have_disks)
+        for name in [name for name, node in self.linstor.nodes.items() if node.in_kubernetes and name not in present]:
+            self.linstor.wipe(name)
+            self.linstor.leave(name)
+        self.fewest_copies = min(self.fewest_copies, *(len(self.linstor.copies(name)) for name in self.linstor.volumes))
+
+    def _balance(self) -> None:
+        self.linstor.balance()
+        self.after(SYNC, self.linstor.sync)
+        self.after(BALANCING, self._balance)
+
+    def roll(self, seconds: float = 8 * 3600, **changes: str):
+        return self.run(seconds, **ENTRY | changes)
+
+
+def set_policy(linstor: Linstor, policy: str) -> None:
+    linstor.policy = policy
+    for node in linstor.nodes.values():
+        node.policy = policy
+
+
+def test_every_machine_is_replaced_and_no_volume_loses_its_last_copy(api):
+    lab = OnLinstor(api, "cp", "w")
+    lab.roll().succeeded()
+    assert lab.removed == CP + WORKERS
+    assert lab.fewest_copies == 1
+    assert {len(api.linstor.copies(name)) for name in api.linstor.volumes} == {2}
+    assert lab.urgent == []
+    assert {method for method, _, _ in api.requests} == {"GET"}
+
+
+def test_the_same_rollout_without_the_entry_loses_data(api):
+    lab = OnLinstor(api, "w")
+    lab.checks, lab.hooks = {}, {}
+    lab.run().succeeded()
+    assert lab.fewest_copies == 0
+
+
+def test_last_copy_alone_keeps_the_data_if_the_check_wrongly_passes(api):
+    lab = OnLinstor(api, "w")
+    lab.checks = {}
+    lab.roll().succeeded()
+    assert lab.fewest_copies == 1
+
+
+def test_successor_without_its_pool_stops_the_rollout(api):
+    lab = OnLinstor(api, "w")
+    lab.successors_have_disks = False
+    assert lab.roll().exit == 3
+    assert lab.removed == ["w-1"]
+
+
+def test_default_policy_pages_before_any_worker_goes(api):
+    set_policy(api.linstor, "Retain")
+    lab = OnLinstor(api, "w")
+    lab.roll(900)
+    assert lab.grants == []
+    assert "storage-setup/linstor/retain" in lab.urgent[0].text
+
+
+def test_unreachable_controller_holds_every_machine(api):
+    api.linstor.get = lambda _path: (503, "")
+    lab = OnLinstor(api, "w")
+    lab.checks = {}
+    lab.roll(900)
+    assert lab.grants == []
+
+
+def planned(lab: Live, entry=WIPED) -> list:
+    live = replace(reader(lab), mode=Mode(enforce=True))
+    asked = parameters(enforce="true", **ENTRY | {"storage": encode_storage([entry])})
+    live.poller.observer.parameters = asked
+    return [insight for insight in of_cluster(look_ahead(live, asked)).insights if insight.rule == "storage-setup"]
+
+
+def test_evacuate_holds_each_worker_whose_machine_lacks_the_hook(api):
+    set_policy(api.linstor, "Evacuate")
+    lab = Live("cp", "w", workers={"w": 4})
+    for name in ("w-1", "w-3"):
+        lab.machine(name).annotations[PRE_TERMINATE] = ""
+        lab.touch(lab.machine(name))
+    assert [insight.machine for insight in planned(lab)] == ["w-2", "w-4"]
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("MetalMachine", WORKERS), ("Metal3Machine", [])])
+def test_kept_disks_hold_the_workers_only_under_sidero(api, monkeypatch, kind, expected):
+    monkeypatch.setattr("guards.probes.volumes._object_of", lambda *_: {"spec": {"infrastructureRef": {"kind": kind}}})
+    set_policy(api.linstor, "Retain")
+    held = [insight.machine for insight in planned(Live("cp", "w", workers={"w": 4}), KEPT) if insight.machine]
+    assert held == expected
+
+
+def test_plan_shows_each_warning_once(api):
+    insights = planned(Live("cp", "w", workers={"w": 4}))
+    assert ["warning: " in insight.what for insight in insights] == [True, True]
+
+
+def test_drill_names_a_setting_that_holds_and_passes_despite_warnings(api):
+    def row():
+        return drill(Live(workers={"w": 4}), **ENTRY)[0]["precondition storage"]
+
+    assert row().result == "good"
+    assert row().seen.count("warning: ") == 2
+    set_policy(api.linstor, "Retain")
+    assert row().result == "bad"

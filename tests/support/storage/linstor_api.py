@@ -1,0 +1,101 @@
+"""The LINSTOR stand-in over HTTP, on loopback."""
+
+import ssl
+from collections.abc import Iterable, Mapping
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+from guards.kube.api.client import Client
+from guards.kube.api.endpoint import Connection, Endpoint
+from guards.kube.api.transport import Limits
+from guards.shared.hooks import VALUES, Phase
+from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.workload_access import Grant
+from guards.storage.profile import STEP_READS, profile_of
+from guards.storage.sequence import Sequence
+from guards.storage.steps import Call, system_of
+from tests.support.cli.fakeapi import FakeApi, not_found, status
+from tests.support.storage.linstor import NAMESPACE, Json, Linstor
+
+WIPED = Entry(StorageKind.LINSTOR, Disks.WIPED, NAMESPACE)
+KEPT = Entry(StorageKind.LINSTOR, Disks.KEPT, NAMESPACE)
+PROXY = f"/api/v1/namespaces/{NAMESPACE}/services/linstor-controller:3370/proxy"
+
+
+class LinstorApi(FakeApi):
+    """LINSTOR's controller under `/v1`, and a workload cluster's API server that proxies to it.
+
+    Behind a real API server, only the first is used. The second allows only what the entry's profile asks for.
+    """
+
+    def __init__(self, linstor: Linstor, tls: ssl.SSLContext | None = None) -> None:
+        super().__init__(tls)
+        self.linstor = linstor
+        self.grants: Iterable[Grant] = (*profile_of(WIPED).reads, *STEP_READS)
+
+    def client(self) -> Client:
+        """Return a client for the API server, if that has no TLS. The caller closes it."""
+        endpoint = Endpoint(self.url)
+        return Client(Connection("workload", "", lambda: endpoint), Limits(tries=1))
+
+    def answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
+        self.requests.append((method, path, body))
+        bare = unquote(urlsplit(path).path)
+        if (method, bare) in self.replies:
+            return self.replies[method, bare]
+        if bare.endswith("/selfsubjectaccessreviews"):
+            return 201, body | {"status": {"allowed": self._review(body["spec"]["resourceAttributes"])}}
+        if method != "GET":
+            return status(405, "the stand-in only reads")
+        if bare.startswith("/v1/"):
+            return self.linstor.get(bare)
+        if bare.startswith(PROXY):
+            if not self._may("get", "", "services/proxy", NAMESPACE, "linstor-controller:3370"):
+                return status(403, "services/proxy is forbidden")
+            return self.linstor.get(bare.removeprefix(PROXY))
+        return self._objects(bare)
+
+    def _objects(self, path: str) -> tuple[int, Any]:
+        if path == "/apis/piraeus.io":
+            return 200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1"}]}
+        lists = {
+            "/api/v1/nodes": ("", "Node", self.linstor.kubernetes_nodes),
+            "/api/v1/persistentvolumes": ("", "PersistentVolume", self.linstor.persistent_volumes),
+            "/apis/piraeus.io/v1/linstorsatellites": ("piraeus.io", "LinstorSatellite", self.linstor.satellites),
+        }
+        parent, _, name = path.rpartition("/")
+        if path not in lists and parent not in lists:
+            return not_found(name)
+        group, kind, objects = lists.get(path) or lists[parent]
+        if not self._may("list" if path in lists else "get", group, f"{kind.lower()}s"):
+            return status(403, f"{kind} is forbidden")
+        items = [_stored(item) for item in objects()]
+        if path in lists:
+            head = {"apiVersion": f"{group}/v1".lstrip("/"), "kind": f"{kind}List"}
+            return 200, head | {"metadata": {"resourceVersion": "1"}, "items": items}
+        return next(((200, item) for item in items if item["metadata"]["name"] == name), not_found(name))
+
+    def _review(self, asked: Json) -> bool:
+        resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
+        return self._may(asked["verb"], asked["group"], resource, asked["namespace"], asked.get("name", ""))
+
+    def _may(self, verb: str, group: str, resource: str, namespace: str = "", name: str = "") -> bool:
+        for grant in self.grants:
+            is_there = grant.namespace in ("", namespace) and (not grant.names or name in grant.names)
+            if is_there and grant.group == group and resource in grant.resources and verb in grant.verbs:
+                return True
+        return False
+
+
+def run_step(client: Client, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
+    """Run the real storage step without any patience, and return its result. Raises Refused."""
+
+    def never(*_: object) -> Any:
+        raise AssertionError("the step waits, or asks for the client that may write")
+
+    call = Call(entry, dict.fromkeys(VALUES, "") | dict(values), client, never, never, print)
+    return Sequence(phase, call, system_of(entry), profile_of(entry), lambda: 0).run(0)
+
+
+def _stored(item: Json) -> Json:
+    return item | {"metadata": item["metadata"] | {"uid": f"uid-{item['metadata']['name']}", "resourceVersion": "1"}}
