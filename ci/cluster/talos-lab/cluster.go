@@ -16,6 +16,7 @@ type cluster struct {
 	notes                  map[string]string          // annotations of the Cluster
 	ca                     *x509.CertificateAuthority // the Talos OS authority
 	workload               kubernetes.Interface
+	onHosts                bool               // its API server is a real one, and not the in-memory backend
 	bootstrapped, answered bool               // answered: its API has, once
 	members                map[uint64]*member // the etcd cluster
 	leader, term, mirrored uint64             // mirrored: the leader as written on the backend's etcd pods

@@ -42,13 +42,14 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	api := fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
-		machineGVR: "MachineList", clusterGVR: "ClusterList", devMachineGVR: "DevMachineList"})
+		machineGVR: "MachineList", clusterGVR: "ClusterList", devMachineGVR: "DevMachineList", serverGVR: "ServerList",
+		serverClassGVR: "ServerClassList", bindingGVR: "ServerBindingList", metalMachineGVR: "MetalMachineList", metalClusterGVR: "MetalClusterList"})
 	ca, err := secrets.NewTalosCA(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &cluster{namespace: "default", name: "homelab", ca: ca, bootstrapped: true, members: map[uint64]*member{}}
-	l := &lab{dyn: api, subnet: "127.90", version: "v1.12.4", reboot: time.Hour, clusters: map[string]*cluster{"default/homelab": c}, machines: map[types.UID]*machine{}}
+	l := &lab{dyn: api, subnet: "127.90", version: "v1.12.4", reboot: time.Hour, clusters: map[string]*cluster{"default/homelab": c}, machines: map[types.UID]*machine{}, hosts: map[string]*host{}}
 	w := &world{lab: l, T: t, c: c, api: api}
 	w.put(clusterGVR, "Cluster", "homelab", nil, nil)
 	return w
@@ -109,6 +110,11 @@ func (w *world) rebooted(m *machine) {
 
 // dial opens the Talos API of a machine with a certificate of these roles.
 func (w *world) dial(m *machine, roles ...role.Role) machineapi.MachineServiceClient {
+	return w.connect(m, w.credential(m, roles...))
+}
+
+// credential opens the machine's port, and returns what a client with these roles needs.
+func (w *world) credential(m *machine, roles ...role.Role) *tls.Config {
 	w.mu.Lock()
 	m.listen(w.lab, "")
 	w.mu.Unlock()
@@ -122,16 +128,20 @@ func (w *world) dial(m *machine, roles ...role.Role) machineapi.MachineServiceCl
 	}
 	known := stdx509.NewCertPool()
 	known.AddCert(w.c.ca.Crt)
-	return w.connect(m, &tls.Config{RootCAs: known, Certificates: []tls.Certificate{*pair.Certificate}})
+	return &tls.Config{RootCAs: known, Certificates: []tls.Certificate{*pair.Certificate}}
 }
 
 func (w *world) connect(m *machine, config *tls.Config) machineapi.MachineServiceClient {
+	return machineapi.NewMachineServiceClient(w.connection(m, config))
+}
+
+func (w *world) connection(m *machine, config *tls.Config) *grpc.ClientConn {
 	conn, err := grpc.NewClient(net.JoinHostPort(m.addr, port), grpc.WithTransportCredentials(credentials.NewTLS(config)))
 	if err != nil {
 		w.Fatal(err)
 	}
 	w.Cleanup(func() { _ = conn.Close() })
-	return machineapi.NewMachineServiceClient(conn)
+	return conn
 }
 
 // to asks the machine at the other end to forward.

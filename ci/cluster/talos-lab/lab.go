@@ -36,6 +36,7 @@ type lab struct {
 	mu                         sync.Mutex
 	clusters                   map[string]*cluster
 	machines                   map[types.UID]*machine
+	hosts                      map[string]*host // by UUID
 }
 
 func (l *lab) serve(ctx context.Context) error {
@@ -46,24 +47,28 @@ func (l *lab) serve(ctx context.Context) error {
 		default:
 		}
 	}
+	handler := cache.ResourceEventHandlerFuncs{AddFunc: func(any) { poke() }, UpdateFunc: func(any, any) { poke() }, DeleteFunc: func(any) { poke() }}
 	factory := dynamicinformer.NewFilteredDynamicSharedInformerFactory(l.dyn, 0, l.namespace, nil)
 	for gvr, lister := range map[schema.GroupVersionResource]*cache.GenericLister{
 		machineGVR: &l.machineList, devMachineGVR: &l.devList, clusterGVR: &l.clusterList} {
 		informer := factory.ForResource(gvr)
 		*lister = informer.Lister()
-		if _, err := informer.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
-			AddFunc: func(any) { poke() }, UpdateFunc: func(any, any) { poke() }, DeleteFunc: func(any) { poke() }}); err != nil {
+		if _, err := informer.Informer().AddEventHandler(handler); err != nil {
 			return err
 		}
 	}
 	factory.Start(ctx.Done())
 	factory.WaitForCacheSync(ctx.Done())
 	record("serving", "subnet", l.subnet, "node-ready", l.nodeReady.String())
+	var sidero sideroWatch
 	for {
-		l.observe(ctx)
-		for _, c := range slices.Collect(maps.Values(l.clusters)) { // only this goroutine changes the map
-			l.tend(ctx, c)
+		if sidero == nil && l.hasMetalCluster() {
+			var err error
+			if sidero, err = l.watchSidero(ctx, handler); err != nil {
+				return err
+			}
 		}
+		l.round(ctx, sidero.inventory())
 		select {
 		case <-ctx.Done():
 			return nil
@@ -73,8 +78,18 @@ func (l *lab) serve(ctx context.Context) error {
 	}
 }
 
-// observe brings machines in line with the Machine and DevMachine objects: a machine is there from the moment its VM is
-// provisioned until the DevMachine is deleted.
+func (l *lab) round(ctx context.Context, sidero inventory) {
+	if sidero != nil {
+		l.provide(ctx, sidero)
+	}
+	l.observe(ctx)
+	for _, c := range slices.Collect(maps.Values(l.clusters)) { // only this goroutine changes the map
+		l.tend(ctx, c)
+	}
+}
+
+// observe brings machines in line with the Machine objects. An in-memory machine is there from the moment its VM is
+// provisioned until the DevMachine is deleted. One on a host is there from its installation until the host is wiped.
 func (l *lab) observe(ctx context.Context) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,12 +97,8 @@ func (l *lab) observe(ctx context.Context) {
 	objects, _ := l.machineList.List(labels.Everything())
 	for _, o := range objects {
 		obj := o.(*unstructured.Unstructured)
-		found, err := l.devList.ByNamespace(obj.GetNamespace()).Get(get[string](obj, "spec", "infrastructureRef", "name"))
-		if err != nil || get[string](obj, "spec", "infrastructureRef", "kind") != "DevMachine" {
-			continue
-		}
-		dev := found.(*unstructured.Unstructured)
-		if !get[bool](dev, "status", "initialization", "provisioned") || dev.GetDeletionTimestamp() != nil {
+		dev, h := l.infrastructureOf(obj)
+		if dev == nil && h == nil {
 			continue
 		}
 		owner, err := l.clusterList.ByNamespace(obj.GetNamespace()).Get(obj.GetLabels()[clusterLabel])
@@ -96,7 +107,12 @@ func (l *lab) observe(ctx context.Context) {
 		}
 		m := l.machines[obj.GetUID()]
 		if m == nil {
-			if m = l.adopt(ctx, obj, dev); m == nil {
+			if h != nil {
+				m = l.adoptOnHost(ctx, obj, h)
+			} else {
+				m = l.adopt(ctx, obj, dev)
+			}
+			if m == nil {
 				continue
 			}
 			l.machines[m.uid] = m
@@ -110,6 +126,10 @@ func (l *lab) observe(ctx context.Context) {
 		if seen[uid] {
 			continue
 		}
+		if m.host != nil && m.host.system == m { // freed, and still running
+			used[m.cluster] = true
+			continue
+		}
 		if e := m.member(); e != nil {
 			e.m = nil // it went without leaving etcd
 		}
@@ -118,6 +138,27 @@ func (l *lab) observe(ctx context.Context) {
 		record("machine gone", "machine", m.name)
 	}
 	maps.DeleteFunc(l.clusters, func(_ string, c *cluster) bool { return !used[c] })
+}
+
+// infrastructureOf returns the provisioned DevMachine or the installed host of a Machine, or neither.
+func (l *lab) infrastructureOf(obj *unstructured.Unstructured) (*unstructured.Unstructured, *host) {
+	name := get[string](obj, "spec", "infrastructureRef", "name")
+	switch get[string](obj, "spec", "infrastructureRef", "kind") {
+	case "MetalMachine":
+		if h := l.hostOf(obj.GetNamespace(), name); h != nil && h.servesClaim() {
+			return nil, h
+		}
+	case "DevMachine":
+		cached, err := l.devList.ByNamespace(obj.GetNamespace()).Get(name)
+		if err != nil {
+			return nil, nil
+		}
+		dev := cached.(*unstructured.Unstructured)
+		if get[bool](dev, "status", "initialization", "provisioned") && dev.GetDeletionTimestamp() == nil {
+			return dev, nil
+		}
+	}
+	return nil, nil
 }
 
 func get[T any](o *unstructured.Unstructured, path ...string) T {
@@ -154,14 +195,20 @@ func (l *lab) tend(ctx context.Context, c *cluster) {
 	l.mirrorLeader(ctx, c)
 	for _, m := range mine {
 		l.syncNode(ctx, m, nodes[m.node])
+		if m.host != nil && nodes[m.node] != nil {
+			l.heartbeat(ctx, m)
+		}
 		l.free(ctx, m, nodes[m.node] != nil)
 	}
 }
 
 // power starts a machine that has been away long enough, and opens or shuts its port.
 func (l *lab) power(ctx context.Context, m *machine) {
-	if m.down() && time.Since(m.rebootAt) > m.away(l.reboot) {
+	if m.down() && time.Since(m.rebootAt) > m.away(l.reboot) && m.bootsFromDisk() {
 		m.reboots++
+		if m.released { // it knows nothing of its Machine's deletion, so it registers its Node and joins etcd again
+			m.deleting = false
+		}
 		l.annotate(ctx, m, m.restart())
 		record("machine booting", "machine", m.name, "boot-id", m.bootID)
 	}

@@ -34,20 +34,49 @@ type machine struct {
 	more                                           chan struct{} // closed and replaced when events grows
 	srv                                            *grpc.Server
 	socket                                         *socket
+	host                                           *host     // nil for an in-memory machine
+	released                                       bool      // its host is no longer bound to it, and its Machine is going or gone
+	kexec                                          bool      // the current reboot bypasses the firmware
+	registered                                     bool      // its Node has existed in this boot
+	renewedAt                                      time.Time // of its Node's Lease
 }
 
 // adopt makes a machine of a Machine whose VM is provisioned; nil: not now, try again.
 func (l *lab) adopt(ctx context.Context, obj, dev *unstructured.Unstructured) *machine {
+	m := l.newMachine(ctx, obj)
+	if m == nil {
+		return nil
+	}
+	m.node, m.provider = dev.GetName(), get[string](dev, "spec", "providerID")
+	if !l.address(ctx, m, dev) {
+		return nil
+	}
+	return l.start(ctx, m, obj)
+}
+
+// adoptOnHost does the same for a Machine whose host is installed.
+func (l *lab) adoptOnHost(ctx context.Context, obj *unstructured.Unstructured, h *host) *machine {
+	m := l.newMachine(ctx, obj)
+	if m == nil {
+		return nil
+	}
+	m.host, m.node, m.addr, m.provider, m.onHosts = h, h.hostname, h.addr, h.providerID(), true
+	h.system = l.start(ctx, m, obj)
+	return h.system
+}
+
+func (l *lab) newMachine(ctx context.Context, obj *unstructured.Unstructured) *machine {
 	c := l.clusterOf(ctx, obj)
 	if c == nil {
 		return nil
 	}
-	m := &machine{cluster: c, uid: obj.GetUID(), name: obj.GetName(), node: dev.GetName(), more: make(chan struct{}), notes: obj.GetAnnotations()}
+	m := &machine{cluster: c, uid: obj.GetUID(), name: obj.GetName(), more: make(chan struct{}), notes: obj.GetAnnotations()}
 	_, m.controlPlane = obj.GetLabels()["cluster.x-k8s.io/control-plane"]
-	m.provider, m.kubelet = get[string](dev, "spec", "providerID"), get[string](obj, "spec", "version")
-	if !l.address(ctx, m, dev) {
-		return nil
-	}
+	m.kubelet = get[string](obj, "spec", "version")
+	return m
+}
+
+func (l *lab) start(ctx context.Context, m *machine, obj *unstructured.Unstructured) *machine {
 	if m.bootID = m.fault("boot-id"); m.bootID == "" {
 		return l.bear(ctx, m, obj)
 	}
@@ -89,20 +118,37 @@ func (l *lab) bear(ctx context.Context, m *machine, obj *unstructured.Unstructur
 
 // address gives a machine its own, through the infrastructure object: Cluster API copies it into the Machine.
 func (l *lab) address(ctx context.Context, m *machine, dev *unstructured.Unstructured) bool {
-	if given := get[[]any](dev, "status", "addresses"); len(given) > 0 {
-		m.addr, _ = given[0].(map[string]any)["address"].(string)
+	if m.addr = firstAddress(dev); m.addr != "" {
 		return true
 	}
-	used := map[string]bool{"": true}
-	for _, other := range l.machines {
-		used[other.addr] = true
-	}
-	for n := hash(string(m.uid)); used[m.addr]; n++ {
-		m.addr = fmt.Sprintf("%s.%d.%d", l.subnet, n/254%254, n%254+1)
-	}
+	m.addr = l.unusedAddress(string(m.uid))
 	patch := fmt.Sprintf(`{"status":{"addresses":[{"type":"InternalIP","address":%q}]}}`, m.addr)
 	_, err := l.dyn.Resource(devMachineGVR).Namespace(m.namespace).Patch(ctx, m.node, types.MergePatchType, []byte(patch), metav1.PatchOptions{}, "status")
 	return err == nil
+}
+
+func firstAddress(obj *unstructured.Unstructured) string {
+	addresses := get[[]any](obj, "status", "addresses")
+	if len(addresses) == 0 {
+		return ""
+	}
+	addr, _ := addresses[0].(map[string]any)["address"].(string)
+	return addr
+}
+
+func (l *lab) unusedAddress(seed string) string {
+	used := map[string]bool{}
+	for _, m := range l.machines {
+		used[m.addr] = true
+	}
+	for _, h := range l.hosts {
+		used[h.addr] = true
+	}
+	for n := hash(seed); ; n++ {
+		if addr := fmt.Sprintf("%s.%d.%d", l.subnet, n/254%254, n%254+1); !used[addr] {
+			return addr
+		}
+	}
 }
 
 // see takes over what the Machine says now. A copy from before the birth does not know the machine's faults yet.
@@ -128,6 +174,9 @@ func orNull(text string) any {
 }
 
 func (l *lab) annotate(ctx context.Context, m *machine, facts map[string]any) bool {
+	if m.released { // there is no Machine to write on
+		return true
+	}
 	prefixed := map[string]any{}
 	for k, v := range facts {
 		prefixed[prefix+k] = v

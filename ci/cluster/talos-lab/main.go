@@ -7,6 +7,8 @@
 // Faults and facts are annotations on the Machine, in README.md. What is where: lab.go the rounds, machine.go and power.go
 // a machine and its boots, faults.go and births.go what is wrong with it, etcd.go the table of members, node.go the
 // workload cluster's view, listen.go the port, door.go who may call what, methods.go, *_call.go and services.go the answers.
+// For a cluster on Sidero Metal, talos-lab is also the infrastructure provider: host.go is a computer that outlives its
+// Machines, and sidero.go, servers.go and metal_machines.go keep Sidero's objects in line with it.
 package main
 
 import (
@@ -44,12 +46,12 @@ func run(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet(args[0], flag.ExitOnError)
 	kubeconfig := flags.String("kubeconfig", "", "management cluster (default: $KUBECONFIG)")
 	clusterName := flags.String("cluster", "", "secrets: name of the Cluster")
-	l := &lab{clusters: map[string]*cluster{}, machines: map[types.UID]*machine{}}
+	l := &lab{clusters: map[string]*cluster{}, machines: map[types.UID]*machine{}, hosts: map[string]*host{}}
 	flags.StringVar(&l.namespace, "namespace", "", "namespace (secrets: default; serve: all)")
 	flags.StringVar(&l.subnet, "subnet", "127.90", "serve: first two octets of the machines' addresses")
 	flags.StringVar(&l.version, "talos-version", "v1.12.4", "serve: version that the machines report")
 	flags.DurationVar(&l.reboot, "reboot", 15*time.Second, "serve: how long a rebooted machine stays away")
-	flags.DurationVar(&l.boot, "boot", 3*time.Second, "serve: from the API answering to the end of the boot sequence")
+	flags.DurationVar(&l.boot, "boot", 3*time.Second, "serve: from the API answering to the end of the boot sequence; also how long a host's wipe and installation take")
 	flags.DurationVar(&l.nodeReady, "node-ready", 0, "serve: how long a new Node stays NotReady (a CNI starting)")
 	_ = flags.Parse(args[1:])
 	rules := clientcmd.NewDefaultClientConfigLoadingRules()

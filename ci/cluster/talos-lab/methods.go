@@ -4,14 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cosi-project/runtime/api/v1alpha1"
-	"github.com/cosi-project/runtime/pkg/resource/protobuf"
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
-	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"github.com/siderolabs/talos/pkg/machinery/role"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -79,33 +74,4 @@ func (c *call) readFile() (proto.Message, error) {
 		return nil, fmt.Errorf("stat %s: no such file or directory", path)
 	}
 	return nil, c.send(&common.Data{Bytes: []byte(c.m.bootID + "\n")})
-}
-
-// getResource knows one: MachineStatus.
-func (c *call) getResource() (proto.Message, error) {
-	req, res := c.req.(*v1alpha1.GetRequest), runtime.NewMachineStatus()
-	if req.Type != runtime.MachineStatusType || req.Id != runtime.MachineStatusID {
-		return nil, status.Errorf(codes.NotFound, "resource %s(%s/%s@undefined) doesn't exist", req.Type, req.Namespace, req.Id)
-	}
-	res.TypedSpec().Stage = c.m.stage()
-	res.TypedSpec().Status.Ready = res.TypedSpec().Stage == runtime.MachineStageRunning && !c.m.unready()
-	encoded, err := protobuf.FromResource(res)
-	if err != nil {
-		return nil, err
-	}
-	answer, err := encoded.Marshal()
-	return &v1alpha1.GetResponse{Resource: answer}, err
-}
-
-func (m *machine) stage() runtime.MachineStage {
-	if told, err := runtime.MachineStageString(m.fault("stage")); err == nil {
-		return told
-	}
-	switch {
-	case !m.rebootAt.IsZero():
-		return runtime.MachineStageRebooting
-	case !m.booted:
-		return runtime.MachineStageBooting
-	}
-	return runtime.MachineStageRunning
 }

@@ -51,12 +51,17 @@ func (l *lab) nodeReadyAfter(m *machine) time.Duration {
 const freed = "machine.inmemory.infrastructure.cluster.x-k8s.io/bootstrapped"
 
 // registers tells whether talos-lab creates the Node of this machine. The backend creates one that is Ready at once.
-func (l *lab) registers(m *machine) bool { return l.nodeReadyAfter(m) != 0 || m.unready() }
+func (l *lab) registers(m *machine) bool {
+	if m.host != nil { // there is no backend, and a kubelet registers once per boot
+		return !m.registered && !m.down()
+	}
+	return l.nodeReadyAfter(m) != 0 || m.unready()
+}
 
 // free lets the backend go on with a machine. Its own delay before the Node is an hour (labs/talos.yaml): so a Node that
 // must not be Ready is there before the backend would create it, however busy this computer is.
 func (l *lab) free(ctx context.Context, m *machine, there bool) {
-	if _, is := m.notes[freed]; is || m.deleting || l.registers(m) && !there {
+	if _, is := m.notes[freed]; is || m.host != nil || m.deleting || l.registers(m) && !there {
 		return
 	}
 	patch := fmt.Sprintf(`{"metadata":{"annotations":{%q:""}}}`, freed)
@@ -70,7 +75,7 @@ func (l *lab) syncNode(ctx context.Context, m *machine, node *corev1.Node) {
 	defer l.mu.Unlock() // the backend is on this machine, and its client gives up after two seconds
 	want := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: m.node}, Spec: corev1.NodeSpec{ProviderID: m.provider}}
 	if node != nil {
-		want = node.DeepCopy()
+		want, m.registered = node.DeepCopy(), true
 	} else if !l.registers(m) || m.deleting {
 		return
 	} else if m.controlPlane {
@@ -99,10 +104,15 @@ func (l *lab) syncNode(ctx context.Context, m *machine, node *corev1.Node) {
 			want.Status.Conditions[i] = is
 		}
 	}
-	if node == nil {
-		_, _ = m.workload.CoreV1().Nodes().Create(ctx, want, metav1.CreateOptions{})
-	} else if !equality.Semantic.DeepEqual(node, want) {
-		_, _ = m.workload.CoreV1().Nodes().Update(ctx, want, metav1.UpdateOptions{}) // a conflict is seen again in the next round
+	nodes := m.workload.CoreV1().Nodes()
+	switch { // a conflict is seen again in the next round
+	case node == nil:
+		_, _ = nodes.Create(ctx, want, metav1.CreateOptions{})
+	case equality.Semantic.DeepEqual(node, want):
+	case m.onHosts:
+		_, _ = nodes.UpdateStatus(ctx, want, metav1.UpdateOptions{})
+	default: // the backend has no status subresource
+		_, _ = nodes.Update(ctx, want, metav1.UpdateOptions{})
 	}
 }
 
@@ -113,7 +123,7 @@ func (l *lab) mirrorLeader(ctx context.Context, c *cluster) {
 	l.mu.Lock()
 	leader, node := c.leader, c.hostname(c.leader)
 	l.mu.Unlock()
-	if leader == 0 || leader == c.mirrored {
+	if c.onHosts || leader == 0 || leader == c.mirrored {
 		return
 	}
 	pods := c.workload.CoreV1().Pods("kube-system")

@@ -11,6 +11,7 @@ import (
 // restart forgets what a real machine forgets when it restarts, and returns the new boot as annotations.
 func (m *machine) restart() map[string]any {
 	m.bootID, m.bootTime, m.rebootAt, m.booted, m.left, m.events = uuid.NewString(), time.Now(), time.Time{}, false, false, nil
+	m.registered = false
 	m.emit("", &machineapi.SequenceEvent{Sequence: "boot", Action: machineapi.SequenceEvent_START})
 	facts := map[string]any{"boot-id": m.bootID, "boot-time": m.bootTime.UTC().Format(time.RFC3339), "reboots": strconv.Itoa(m.reboots)}
 	if m.reboots > 0 && m.fault("node") == "hung" { // the one fault that a reboot heals
@@ -31,6 +32,14 @@ func (m *machine) powerOff(actor string, after time.Duration) {
 
 // down tells whether the machine is away for a reboot.
 func (m *machine) down() bool { return !m.rebootAt.IsZero() && !time.Now().Before(m.rebootAt) }
+
+// bootsFromDisk is asked when a reboot is due to end. If it is false, the host is dead or has started Sidero's agent.
+func (m *machine) bootsFromDisk() bool {
+	if m.host == nil || m.kexec {
+		return true
+	}
+	return m.host.bootFirmware()
+}
 
 // finishBoot: Talos ends the boot sequence when all services are up, etcd included; it does not wait for the Node.
 func (m *machine) finishBoot(shortest time.Duration) {

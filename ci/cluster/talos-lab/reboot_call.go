@@ -21,6 +21,12 @@ func (c *call) rebootCall() (proto.Message, error) {
 	record("reboot call", "machine", m.name, "node", m.node, "uid", string(m.uid), "mode", mode,
 		"calls", strconv.Itoa(m.rebootCalls), "fault", fault, "reboots", strconv.FormatBool(reboots))
 	c.annotate(context.WithoutCancel(c.ctx), m, facts)
+	if m.host != nil {
+		m.host.rebootLog = append(m.host.rebootLog, rebootEntry{Mode: mode, Bound: m.host.claim != nil, Machine: m.name})
+	}
+	if reboots {
+		m.kexec = mode == machineapi.RebootRequest_DEFAULT.String()
+	}
 	switch fault {
 	case "refused":
 		return nil, status.Error(codes.FailedPrecondition, "reboot is refused: lab.talos/reboot")
