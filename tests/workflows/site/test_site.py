@@ -133,7 +133,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
     "unknown key of the site": (
         lambda d: d.update(holidays=[]),
         "holidays: unknown key, expected one of argo, image, clusters, enforce, preconditions, "
-        "protect, clusterApiUser, soak, "
+        "hosts, protect, clusterApiUser, soak, "
         "approval, storage, checks, hooks, tryHooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "

@@ -16,6 +16,7 @@ from typing import Any, get_args, get_origin, get_type_hints
 import pytest
 
 from guards.core.checkpoint import lasting_part, resumed, same
+from guards.core.freed import HostStage
 from guards.core.lease_state import Action, LastRun, LeaseState, Pace, RemediationRecord, State
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -64,7 +65,7 @@ def filled(hint: Any, number: int = 1) -> Any:
     plain = {
         datetime: after(-number), timedelta: timedelta(seconds=number), str: f"text {number}", bool: True, int: number,
         Scope: WORKERS, Rank: Rank(1 + number % 2), Phase: list(Phase)[number % 4], Stage: list(Stage)[number % 8],
-        Risk: Risk.QUORUM, Purpose: Purpose.RUN,
+        Risk: Risk.QUORUM, Purpose: Purpose.RUN, HostStage: list(HostStage)[number % 6],
     }  # fmt: skip
     return plain[hint]
 
