@@ -72,8 +72,10 @@ def read_state(client: Client, namespace: str) -> State:
     volumes = []
     for definition in definitions:
         rows = rows_of[definition.name]
-        # A definition without replicas stays for its snapshots. If a PersistentVolume needs it, it is added below.
-        if not rows or "DELETE" in definition.flags:
+        if "DELETE" in definition.flags:  # its deletion waits for a dead node, and must not hold that node's repair
+            users.pop(definition.name, None)
+            continue
+        if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
             continue
         if (group := groups.get(definition.resource_group_name)) is None:
             raise _changed(f"resource {definition.name}")

@@ -167,12 +167,15 @@ def test_evacuate_holds_each_worker_whose_machine_lacks_the_hook(api):
     assert [insight.machine for insight in planned(lab)] == ["w-2", "w-4"]
 
 
-@pytest.mark.parametrize(("kind", "expected"), [("MetalMachine", WORKERS), ("Metal3Machine", [])])
-def test_kept_disks_hold_the_workers_only_under_sidero(api, monkeypatch, kind, expected):
-    monkeypatch.setattr("guards.probes.volumes._object_of", lambda *_: {"spec": {"infrastructureRef": {"kind": kind}}})
+def test_kept_disks_hold_the_workers_only_under_sidero(api, monkeypatch):
+    def held() -> list[str]:
+        return [insight.machine for insight in planned(Live("cp", "w", workers={"w": 4}), KEPT) if insight.machine]
+
     set_policy(api.linstor, "Retain")
-    held = [insight.machine for insight in planned(Live("cp", "w", workers={"w": 4}), KEPT) if insight.machine]
-    assert held == expected
+    assert held() == WORKERS
+    of_metal3 = {"spec": {"infrastructureRef": {"kind": "Metal3Machine"}}}  # the simulator has only Sidero's kinds
+    monkeypatch.setattr("guards.probes.volumes._object_of", lambda *_: of_metal3)
+    assert held() == []
 
 
 def test_plan_shows_each_warning_once(api):

@@ -51,7 +51,7 @@ _OF_APPLICATIONS = {
     *("gateway.networking.k8s.io", "snapshot.storage.k8s.io", "autoscaling.k8s.io", "externaldns.k8s.io"),
     *("cert-manager.io", "trust.cert-manager.io", "keda.sh", "volsync.backube", "postgresql.cnpg.io"),
     *("cilium.io", "metallb.io", "k8s.cni.cncf.io", "traefik.io", "traefik.containo.us", "gateway.envoyproxy.io"),
-    *("networking.istio.io", "security.istio.io", "ceph.rook.io", "longhorn.io"),
+    *("networking.istio.io", "security.istio.io", "ceph.rook.io", "longhorn.io", "piraeus.io"),
     *("notification.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"),
 }
 _ADMISSION = "admissionregistration.k8s.io"

@@ -118,7 +118,7 @@ def test_persistent_volume_without_replicas_fails(linstor, passes, phase, define
 
 def test_definition_that_only_keeps_snapshots_or_is_being_deleted_needs_no_copies(linstor, passes):
     linstor.volume("old", phase="", place_count=2, snapshots={"last": ["a", "b"]})
-    linstor.volume("going", "a", phase="", place_count=2, flags=["DELETE"])
+    linstor.volume("going", "a", phase="Released", place_count=2, flags=["DELETE"])
     assert passes()
 
 
