@@ -109,6 +109,8 @@ def test_survivor_that_is_cut_off_from_the_other_live_peers_is_no_copy(linstor, 
 def test_disks_without_drbd_are_not_copies_of_each_other(linstor, held):
     linstor.volume("cache", "c", "d", drbd=False)
     assert held() == {"c apps/cache", "d apps/cache"}
+    linstor.fail("c")
+    assert held() == {"c apps/cache", "d apps/cache"}
 
 
 def test_volume_of_which_linstor_lists_nothing_holds_every_node_with_disks(linstor, api, held):

@@ -55,7 +55,9 @@ def test_step_waits_for_every_recorded_pool_by_name_and_only_reads(linstor, api,
     assert {method for method, _, _ in api.requests} == {"GET"}
 
 
-@pytest.mark.parametrize("change", [{"online": False}, {"pools": {}}, {"pools": {"data": Pool(capacity=0)}}])
+@pytest.mark.parametrize(
+    "change", [{"online": False}, {"flags": ["EVICTED"]}, {"pools": {}}, {"pools": {"data": Pool(capacity=0)}}]
+)
 def test_successor_without_a_working_pool_fails_although_the_others_have_healed(linstor, replacement, change):
     after = replacement()
     linstor.leave("a")
