@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from guards.core.evidence import NoAnswer, Unanswered
+from guards.core.model import Machine
 from guards.core.preconditions.host_supply import machines_to_replace
 from guards.core.preconditions.hosts import Host, HostState, Inventory, Problem
 from guards.core.remediation.credential import unusable
@@ -19,7 +20,7 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
     The installation that answers on such a host is added to the context. A host that was freed without a run keeps its
     problem, because no run reboots it.
     """
-    going = {}
+    going: dict[str, Machine] = {}
     for pool in context.snapshot.pools:
         if pool.reference in inventory.templates:
             going |= {machine.name: machine for machine in machines_to_replace(context.snapshot, pool)}

@@ -92,7 +92,7 @@ def with_next_hosts(poll: Poll) -> Poll:
 
 
 def _next_machines(poll: Poll) -> list[Machine]:
-    machines = []
+    machines: list[Machine] = []
     for turn in plan(poll):
         for removal in turn.allowed:
             machines += removal.machines
@@ -131,7 +131,7 @@ def _is_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:
 
 def _in_use(poll: Poll, machine: Machine) -> FreedHost:
     # A virtual IP is listed on the Machine that holds it, and moves to another one.
-    shared = set()
+    shared: set[str] = set()
     for other in poll.snapshot.machines:
         if other is not machine:
             shared.update(other.addresses)

@@ -135,6 +135,18 @@ def test_successor_without_its_pool_stops_the_rollout(api):
     assert lab.removed == ["w-1"]
 
 
+def test_default_policy_of_the_workers_is_named_before_the_control_plane_goes(api):
+    set_policy(api.linstor, "Retain")
+    lab = OnLinstor(api, "cp", "w")
+    pages_before_the_first_removal = []
+    lab.on_removal("cp-1", lambda: pages_before_the_first_removal.extend(lab.urgent))
+    run = lab.roll(600)
+    (page,) = pages_before_the_first_removal
+    assert "deletionPolicy Retain" in page.text
+    assert "[storage-setup]" in page.text
+    assert "rollout of Cluster" in run.logged("storage-setup")
+
+
 def test_default_policy_pages_before_any_worker_goes(api):
     set_policy(api.linstor, "Retain")
     lab = OnLinstor(api, "w")
