@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 
 from guards.kube.argo.triggered import ARGUMENTS, triggered_run
 from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.fields import items, text
 from guards.parameters import Scope
 from guards.shared.naming import CLUSTER_LABEL, run_metadata
 from workflows.manifests import events
@@ -114,6 +115,13 @@ def names(site: Site) -> list[tuple[str, str]]:
     return [(each["kind"], each["metadata"]["name"]) for each in trigger(site) if each["kind"] != "EventBus"]
 
 
+def runs_namespace(sensor: Manifest) -> str:
+    """Return the namespace in which an applied Sensor creates its runs, or "" if it does not name one."""
+    for each in items(sensor, "spec", "triggers"):
+        return text(each, "template", "k8s", "source", "resource", "metadata", "namespace")
+    return ""
+
+
 def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGeneration]]:
     """Return the control-plane watches of each EventSource, keyed by EventSource name.
 
@@ -128,7 +136,7 @@ def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlan
     """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
         # After the Sensor, which misses earlier events. Argo CD does not wait for it to subscribe.
-        metadata=metadata(name, site.argo.namespace, annotations={SYNC_WAVE: "2"}),
+        metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "2"}),
         spec=events.EventSourceSpec(
             event_bus_name=site.events.event_bus.name,
             template=events.Account(service_account_name=EVENT_SOURCE),
@@ -150,7 +158,7 @@ def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterato
     parts = packed(((pair, [each.written() for each in pair]) for pair in pairs), ENVIRONMENT)
     for name, part in numbered(NAME, parts):
         yield events.Sensor(
-            metadata=metadata(name, site.argo.namespace, annotations={SYNC_WAVE: "1"}),
+            metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
             spec=events.SensorSpec(
                 event_bus_name=site.events.event_bus.name,
                 template=events.Account(service_account_name=SENSOR),
@@ -169,7 +177,7 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
     servers = events.RestrictedJetStream if jetstream.restricted else events.JetStream
     return events.EventBus(
-        metadata=metadata(site.events.event_bus.name, site.argo.namespace, annotations={SYNC_WAVE: "0"}),
+        metadata=metadata(site.events.event_bus.name, site.trigger_namespace, annotations={SYNC_WAVE: "0"}),
         spec=events.EventBusSpec(
             jetstream=servers(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
         ),

@@ -97,7 +97,12 @@ CHECKS = (
         _DEPLOYMENTS,
         programs.gates,
     ),
-    Check("namespaces", "the namespaces of runs and Clusters exist", "kubectl get namespaces", installed.namespaces),
+    Check(
+        "namespaces",
+        "the namespaces of the runs, the EventBus and the Clusters exist",
+        "kubectl get namespaces",
+        installed.namespaces,
+    ),
     Check(
         "argo-workflows",
         f"Argo Workflows {', '.join(map(programs.dotted, programs.ARGO_RELEASES))} or a later patch, serving "
@@ -119,7 +124,7 @@ CHECKS = (
     ),
     Check(
         "pod-security",
-        "if argo.namespace has Pod Security `restricted`, Argo's executor and a generated EventBus meet it",
+        "Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
         f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
         pod_security.admitted,
     ),

@@ -172,8 +172,8 @@ def _control_planes(site: Site, found: Iterable[Object | KubeError]) -> set[tupl
 
 def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
     argo = site.argo.namespace
-    yield from ((NAMESPACE, EVERYWHERE, name) for name in {argo, *site.namespaces})
-    yield from ((SERVICE_ACCOUNT, argo, account) for account in accounts(site))
+    yield from ((NAMESPACE, EVERYWHERE, name) for name in namespaces(site))
+    yield from ((SERVICE_ACCOUNT, rbac.namespace_of(site, account), account) for account in accounts(site))
     for provider in filter(None, map(site.service_account_of, site.enforced)):
         namespace, _, name = provider.partition("/")
         yield SERVICE_ACCOUNT, namespace, name
@@ -189,8 +189,8 @@ def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
     yield WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE
     yield from {(kind, namespace, name) for kind, namespace, name, _ in references(site)}
     if site.events.enabled:
-        yield EVENT_BUS, argo, site.events.event_bus.name
-        yield from ((kind, argo, name) for kind, name in trigger_parts(site))
+        yield EVENT_BUS, site.trigger_namespace, site.events.event_bus.name
+        yield from ((kind, site.trigger_namespace, name) for kind, name in trigger_parts(site))
     if site.backstop:
         yield CRON_WORKFLOW, argo, BACKSTOP
     if site.remediation.enabled or site.hosts.reboot_freed:
@@ -216,6 +216,8 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
     if site.max_concurrent_clusters or settings.are_separate(site):
         yield CONFIG_MAP, site.argo.namespace, "app.kubernetes.io/part-of=capi-rollout"
     yield POD, site.argo.namespace, ""
+    if site.events.enabled and site.trigger_namespace != site.argo.namespace:
+        yield POD, site.trigger_namespace, ""
     yield WORKFLOW, site.argo.namespace, "capi-rollout/cluster"
     yield from {(kind, cluster.namespace, "") for cluster in site.enforced for kind in (MACHINE, MACHINE_SET)}
     yield from {(MACHINE_DEPLOYMENT, each.namespace, "") for each in site.clusters if each.exempt.machine_deployments}
@@ -223,6 +225,12 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
     yield from {(kind, namespace, "") for namespace in held for kind in (MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)}
     if site.enforced:
         yield NODE, EVERYWHERE, ""
+
+
+def namespaces(site: Site) -> list[str]:
+    """Return the namespaces that must exist."""
+    of_the_trigger = [site.trigger_namespace] if site.has_trigger else []
+    return list(dict.fromkeys([site.argo.namespace, *of_the_trigger, *site.namespaces]))
 
 
 def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
@@ -264,7 +272,7 @@ def hook_needs(site: Site, single: Mapping[Place, Object | KubeError]) -> Iterat
 
 
 def accounts(site: Site) -> tuple[str, ...]:
-    """Return the ServiceAccounts that the exported Roles are bound to, all in the runs' namespace."""
+    """Return the ServiceAccounts that the exported Roles are bound to."""
     return tuple(dict.fromkeys(account for _, _, _, holders in rbac.grants(site) for account in holders))
 
 
@@ -272,7 +280,7 @@ def _denied(client: Client, site: Site, account: str) -> list[str]:
     """Return the RBAC permissions that the generated Roles should grant this ServiceAccount, but that it lacks in the
     cluster.
     """
-    who = client.reviews_of(f"{site.argo.namespace}:{account}")
+    who = client.reviews_of(f"{rbac.namespace_of(site, account)}:{account}")
     return [
         missing
         for _, namespace, rules, holders in rbac.grants(site)

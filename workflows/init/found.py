@@ -1,7 +1,7 @@
 """Discovery of the management cluster's Clusters and Argo settings, for the initial config file."""
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, WORKFLOW, Kind
@@ -17,12 +17,12 @@ from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.storage import Entry
 from workflows.doctor.checks import providers
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
-from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVENT_BUS, EVERYWHERE, NAMESPACE, POLICY
-from workflows.init import advice, talosctl
+from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVERYWHERE, NAMESPACE, POLICY
+from workflows.init import advice, event_bus, talosctl
 from workflows.init.hosts import notes_on_hosts
 from workflows.site import Site
 from workflows.site.clusters import Exempt
-from workflows.site.installation import Argo
+from workflows.site.installation import Argo, EventBus
 
 WORKER_TEMPLATE = ("spec", "template", "spec", "infrastructureRef")
 DEFAULT_NAMESPACE = Argo().namespace
@@ -65,8 +65,8 @@ class Runs:
 
     namespace: str
     instance_id: str | None = None
-    bus: str | None = "default"
-    """The name of the EventBus, or None if there is none."""
+    bus: EventBus | None = field(default_factory=EventBus)
+    """None if there is none that the trigger can use."""
     notes: tuple[str, ...] = ()
 
 
@@ -166,9 +166,9 @@ def runs(client: Client, controllers: list[Object], namespace: str | None) -> Ru
     namespace = namespace or managed or (home if home and _lacks(client, DEFAULT_NAMESPACE) else DEFAULT_NAMESPACE)
     if _lacks(client, namespace):
         notes.append(f"Namespace {namespace} does not exist. Next: kubectl create namespace {namespace}")
-    bus, missing = _event_bus(client, namespace)
-    if bus is None:
-        notes.append(f"{missing}, so commits start no runs. Start them with: capi-rollout submit")
+    bus, note = event_bus.detect(client, controllers, namespace)
+    if note:
+        notes.append(note)
     return Runs(namespace, instance_id or None, bus, tuple(notes))
 
 
@@ -191,18 +191,6 @@ def _config_map(client: Client, deployment: Object) -> Object:
         return client.get(CONFIG_MAP, *config_map_of(deployment))
     except NotFound:
         return {}
-
-
-def _event_bus(client: Client, namespace: str) -> tuple[str | None, str]:
-    """Return the name of an EventBus in the namespace, preferring `default`, and a message.
-
-    If there is no EventBus, the name is None and the message explains why.
-    """
-    try:
-        found = client.list(EVENT_BUS, namespace, "", lambda each: text(each, "metadata", "name"))
-    except NotServed:
-        return None, "Argo Events is not installed"
-    return "default" if "default" in found else min(found, default=None), f"Namespace {namespace} has no EventBus"
 
 
 def _serves(client: Client, kind: Kind) -> bool:

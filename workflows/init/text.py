@@ -10,7 +10,7 @@ from guards.shared.durations import format_duration
 from workflows.connect.detect import proposal
 from workflows.init import talosctl
 from workflows.init.found import Cluster, Runs
-from workflows.site import Image
+from workflows.site import EventBus, Image
 
 SCHEMA_FILE = "rollout.schema.json"
 FILE = """\
@@ -19,7 +19,7 @@ FILE = """\
 # Optional keys: docs/configuration.md. Paths under docs/ are in the repository that you installed from.
 
 argo:
-  namespace: {namespace:<15} # of the WorkflowTemplate, runs, Sensor and EventSource
+  namespace: {namespace:<15} # of the WorkflowTemplate and its runs
   {instance:<26} # of the workflow controller, if it has one: docs/compatibility.md#argo-workflows
 
 image:                       # the step image, which the pods of a run use: docs/install.md
@@ -48,7 +48,7 @@ remediation:
 
 events:
   enabled: {events:<17} # start a run when a control plane changes; needs Argo Events
-  eventBus: {bus:<16} # in argo.namespace
+  eventBus: {bus:<16} # a name in argo.namespace, or a name and a namespace
 """
 HOSTS = "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
 REBOOTS = """\
@@ -78,8 +78,14 @@ def site(
         bundle=json.dumps(bundle),
         clusters="".join(map(_cluster, clusters)),
         events=json.dumps(runs.bus is not None),
-        bus=json.dumps(runs.bus or "default"),
+        bus=_bus(runs.bus or EventBus()),
     )
+
+
+def _bus(bus: EventBus) -> str:
+    if bus.namespace is None:
+        return json.dumps(bus.name)
+    return f"{{name: {json.dumps(bus.name)}, namespace: {json.dumps(bus.namespace)}}}"
 
 
 def _talosctl(clusters: Sequence[Cluster]) -> str:

@@ -14,7 +14,7 @@ from workflows.doctor.catalogue import Check, examine
 from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
 from workflows.doctor.collect import look
 from workflows.doctor.rows import Mark, Row
-from workflows.init import found
+from workflows.init import event_bus, found
 from workflows.install import access, config, gates, manifests, sync_period
 from workflows.install.steps import Step
 from workflows.manifests.metadata import PART_OF
@@ -46,6 +46,7 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
     site, root = chosen.site, asked.path.parent
     of_gates = gates.require_safe_apply(client, site)
+    _require_own_trigger(client, site)
     of_template = _require_own_template(client, site, asked.path)
     exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
     steps, notes = [*chosen.steps, *exporting], [*chosen.notes, *export_notes, *of_template, *of_gates]
@@ -79,6 +80,14 @@ def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:
         advice = "pass its config file with --site; if that is lost, run `capi-rollout init` and restore its keys"
         raise Problem(Exit.REFUSED, f"{cause}. Next: {advice}")
     return []
+
+
+def _require_own_trigger(client: Client, site: Site) -> None:
+    namespace = site.trigger_namespace
+    if site.has_trigger and (other := event_bus.other_installation(client, namespace, site.argo.namespace)):
+        cause = f"the Sensor in {namespace} starts the runs of the installation in {other}, and would be replaced"
+        advice = "set events.eventBus to a bus in another namespace, or uninstall the other installation"
+        raise Problem(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
 
 
 def check(client: Client, site: Site) -> list[tuple[Check, Row]]:

@@ -62,9 +62,14 @@ def build(site: Site) -> list[Manifest]:
     accounts = dict.fromkeys(account for _, _, _, holders in granted for account in holders)
     created = [account for account in accounts if account not in users_accounts(site)]
     return [
-        *(manifest("v1", "ServiceAccount", metadata(account, site.argo.namespace)) for account in created),
+        *(manifest("v1", "ServiceAccount", metadata(account, namespace_of(site, account))) for account in created),
         *(part for grant in granted for part in _role_and_binding(site, *grant)),
     ]
+
+
+def namespace_of(site: Site, account: str) -> str:
+    """Return the namespace of a ServiceAccount, which is that of its pods."""
+    return site.trigger_namespace if account in (SENSOR, EVENT_SOURCE) else site.argo.namespace
 
 
 def users_accounts(site: Site) -> tuple[str, ...]:
@@ -162,7 +167,7 @@ def _role_and_binding(
         f"{kind}Binding",
         metadata(name, namespace),
         roleRef={"apiGroup": _API, "kind": kind, "name": name},
-        subjects=[{"kind": "ServiceAccount", "name": who, "namespace": site.argo.namespace} for who in accounts],
+        subjects=[{"kind": "ServiceAccount", "name": who, "namespace": namespace_of(site, who)} for who in accounts],
     )
     return role, binding
 

@@ -131,10 +131,12 @@ class JetStream(Part):
 
 
 class EventBus(Part):
-    """An Argo Events EventBus in `argo.namespace`."""
+    """An Argo Events EventBus."""
 
     name: Name = "default"
     """Name of the EventBus."""
+    namespace: Name | None = None
+    """Namespace of the EventBus, and so of the Sensor and the EventSource. Defaults to `argo.namespace`."""
     jetstream: JetStream | None = None
     """Generate a JetStream EventBus. Omit it to use an existing bus."""
 
@@ -148,4 +150,4 @@ class Events(Part):
             lambda given: {"name": given} if isinstance(given, str) else given, json_schema_input_type=Name | EventBus
         ),
     ] = EventBus()
-    """The EventBus in `argo.namespace`. A plain name refers to an existing bus."""
+    """The EventBus. A plain name refers to an existing bus in `argo.namespace`."""

@@ -187,6 +187,11 @@ class SiteKeys(Part):
         """Whether an EventSource and a Sensor are exported."""
         return self.events.enabled and any(map(self.adapter_of, self.clusters))
 
+    @property
+    def trigger_namespace(self) -> str:
+        """The namespace of the Sensor and the EventSource. Argo Events connects them only to a bus beside them."""
+        return self.events.event_bus.namespace or self.argo.namespace
+
     def untriggered_in(self, namespace: str) -> tuple[str, ...]:
         """Return the names of the namespace's clusters for which neither the Sensor nor the backstop starts a run."""
         return tuple(cluster.name for cluster in self.clusters_in(namespace) if not cluster.trigger)

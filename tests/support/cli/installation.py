@@ -127,6 +127,7 @@ class Installation(Management):
 KINDS = (
     *("Namespace", "ServiceAccount", "Secret", "ConfigMap", "Pod", "Deployment", "Node"),
     *("Workflow", "WorkflowTemplate", "Sensor", "EventSource", "EventBus"),
+    "ValidatingAdmissionPolicyBinding",
 )
 
 
@@ -198,7 +199,7 @@ def _alive(site: Site, ours: list[Document]) -> list[Document]:
     """Return the namespaces, the EventBus, and the pods that Argo's controllers would create for
     the exported objects.
     """
-    argo = site.argo.namespace
+    argo, events = site.argo.namespace, site.trigger_namespace
     template = next(each for each in ours if each["kind"] == "WorkflowTemplate")
     image = next(each["script"]["image"] for each in template["spec"]["templates"] if "script" in each)
     step = _object(
@@ -208,11 +209,11 @@ def _alive(site: Site, ours: list[Document]) -> list[Document]:
         spec={"nodeName": "rack-1", "containers": [{"name": "main", "image": image}]},
         status={"containerStatuses": [{"name": "main", "state": {"terminated": {"exitCode": 0}}}]},
     )
-    parts = [_object("Pod", f"{part}-pod", argo, **READY) for part in ("eventbus", "sensor", "eventsource")]
+    parts = [_object("Pod", f"{part}-pod", events, **READY) for part in ("eventbus", "sensor", "eventsource")]
     for pod, name in zip(parts, ("default", "capi-rollout", "capi-rollout"), strict=True):
         pod["metadata"]["labels"] = {_name(pod).replace("-pod", "-name"): name}
-    namespaces = [_object("Namespace", name) for name in {argo, *site.namespaces}]
-    return [*namespaces, step, *parts, _object("EventBus", "default", argo, **READY)]
+    namespaces = [_object("Namespace", name) for name in {argo, events, *site.namespaces}]
+    return [*namespaces, step, *parts, _object("EventBus", "default", events, **READY)]
 
 
 def _run(simulation: Simulation) -> Document:

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from guards import __version__
-from tests.support.cli.fixtures import Run, folder, run  # noqa: F401 - the fixtures
+from tests.support.cli.fixtures import Run
 from workflows import export
 from workflows.init import image
 from workflows.install import config
@@ -42,7 +42,7 @@ def test_the_source_has_no_released_image() -> None:
 
 
 @pytest.mark.usefixtures("release")
-def test_init_of_a_release_writes_its_image_with_the_digest(run: Run) -> None:  # noqa: F811
+def test_init_of_a_release_writes_its_image_with_the_digest(run: Run) -> None:
     assert run("init", "--cluster", "a", "--machines", "v1alpha3/MetalMachine", "--site", "new.yaml").exit_code == 0
     assert load("new.yaml").image.reference == RELEASED
 

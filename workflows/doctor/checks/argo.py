@@ -95,7 +95,7 @@ def labels(facts: Facts) -> Iterator[Row]:
     starters: list[tuple[Object, Object, str]] = []
     if template := facts.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE):
         starters.append((template, template, APPLY))
-    sensors = (facts.get(kind, namespace, name) for kind, name in trigger_parts(site) if kind is SENSOR)
+    sensors = (facts.get(kind, site.trigger_namespace, name) for kind, name in trigger_parts(site) if kind is SENSOR)
     for sensor in filter(None, sensors if site.events.enabled else ()):
         runs = (mapping(each, "template", "k8s", "source", "resource") for each in items(sensor, "spec", "triggers"))
         starters += [(sensor, run, GRANT) for run in runs]

@@ -12,6 +12,7 @@ from guards.kube.ports import Object
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import PREFIX
 from guards.shared.naming import WORKFLOW_TEMPLATE
+from workflows.doctor import collect
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, NAMESPACE, POD, SERVICE_ACCOUNT
 from workflows.doctor.rows import Row, bad, good, unknown
@@ -24,8 +25,7 @@ GRANT = "kubectl apply -k overlay/management/capi-rollout"
 
 
 def namespaces(facts: Facts) -> Iterator[Row]:
-    site = facts.site
-    names = dict.fromkeys((site.argo.namespace, *site.namespaces))
+    names = collect.namespaces(facts.site)
     missing = [name for name in names if facts.get(NAMESPACE, EVERYWHERE, name) is None]
     yield from (bad(f"namespace {name} does not exist", f"kubectl create namespace {name}") for name in missing)
     if not missing:
@@ -33,7 +33,7 @@ def namespaces(facts: Facts) -> Iterator[Row]:
 
 
 def account(facts: Facts, name: str) -> Row:
-    namespace = facts.site.argo.namespace
+    namespace = rbac.namespace_of(facts.site, name)
     if facts.get(SERVICE_ACCOUNT, namespace, name) is None:
         if name in rbac.users_accounts(facts.site):
             create = f"kubectl -n {namespace} create serviceaccount {name}"

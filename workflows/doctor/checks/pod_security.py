@@ -23,27 +23,35 @@ _LENIENT = (None, "privileged", "baseline")
 
 def admitted(facts: Facts) -> Iterator[Row]:
     name = facts.site.argo.namespace
-    if (namespace := facts.get(NAMESPACE, EVERYWHERE, name)) is None:
+    if facts.get(NAMESPACE, EVERYWHERE, name) is None:
         yield unknown(f"namespace {name} does not exist, so its labels are unknown")
-        return
-    modes = [mode for mode in ("enforce", "warn", "audit") if label(namespace, f"{LABEL}/{mode}") not in _LENIENT]
-    if not modes:
+    elif mode := _restricting_mode(facts, name):
+        yield from _executor(facts, f"namespace {name} has {LABEL}/{mode}=restricted", enforced=mode == "enforce")
+    else:
         yield good(f"not needed: no label of namespace {name} asks for restricted (a cluster's default is not visible)")
-        return
-    level = f"namespace {name} has {LABEL}/{modes[0]}=restricted"
-    yield from _executor(facts, level, enforced=modes[0] == "enforce")
-    yield from _event_bus(facts, level, enforced=modes[0] == "enforce")
+    yield from _event_bus(facts)
 
 
-def _event_bus(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
+def _restricting_mode(facts: Facts, name: str) -> str:
+    """Return the strictest mode in which a namespace asks for `restricted`, or ""."""
+    namespace = facts.get(NAMESPACE, EVERYWHERE, name) or {}
+    for mode in ("enforce", "warn", "audit"):
+        if label(namespace, f"{LABEL}/{mode}") not in _LENIENT:
+            return mode
+    return ""
+
+
+def _event_bus(facts: Facts) -> Iterator[Row]:
     """Report a generated EventBus that runs as root. A context that the user patched in counts too."""
     site, bus = facts.site, facts.site.events.event_bus
     if not site.has_trigger or bus.jetstream is None or bus.jetstream.restricted:
         return
-    if not mapping(facts.get(EVENT_BUS, site.argo.namespace, bus.name) or {}, "spec", "jetstream", "securityContext"):
-        seen = f"{level}, but EventBus {site.argo.namespace}/{bus.name} runs as root"
+    namespace = site.trigger_namespace
+    mode = _restricting_mode(facts, namespace)
+    if mode and not mapping(facts.get(EVENT_BUS, namespace, bus.name) or {}, "spec", "jetstream", "securityContext"):
+        seen = f"namespace {namespace} has {LABEL}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
         fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT}"
-        yield bad(f"{seen}, so its next pods are refused", fix) if enforced else unknown(seen, fix)
+        yield bad(f"{seen}, so its next pods are refused", fix) if mode == "enforce" else unknown(seen, fix)
 
 
 def _executor(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:

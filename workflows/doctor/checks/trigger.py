@@ -19,8 +19,11 @@ from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVENT_BUS, POD, SENSOR
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.sensor import NAME as TRIGGER
+from workflows.sensor import runs_namespace
 
 BY_HAND = "events.enabled is false: runs are started manually"
+NAME_THE_BUS = "kubectl get eventbus -A  # then set events.eventBus: {name: NAME, namespace: NAMESPACE} in rollout.yaml"
+OWN_BUS = f"{GRANT}  # but if it belongs to another installation, use an EventBus in another namespace"
 
 
 def parts(facts: Facts) -> Iterator[Row]:
@@ -28,20 +31,24 @@ def parts(facts: Facts) -> Iterator[Row]:
     if not site.events.enabled:
         yield good(BY_HAND)
         return
+    namespace = site.trigger_namespace
     for kind, name in ((EVENT_BUS, site.events.event_bus.name), *trigger_parts(site)):
-        what = f"{kind} {site.argo.namespace}/{name}"
-        found = facts.get(kind, site.argo.namespace, name)
+        what = f"{kind} {namespace}/{name}"
+        found = facts.get(kind, namespace, name)
         if found is None:
-            yield bad(f"{what} does not exist", GRANT)
+            is_exported = kind is not EVENT_BUS or site.events.event_bus.jetstream
+            yield bad(f"{what} does not exist", GRANT if is_exported else NAME_THE_BUS)
+        elif kind is SENSOR and runs_namespace(found) not in ("", site.argo.namespace):
+            yield bad(f"{what} starts runs in {runs_namespace(found)}, not in {site.argo.namespace}", OWN_BUS)
         elif why := _not_alive(found, _pods(facts, f"{kind.name.lower()}-name", name), has_pods=kind is not EVENT_BUS):
-            look = f"kubectl -n {site.argo.namespace} describe {kind.resource} {name}"
+            look = f"kubectl -n {namespace} describe {kind.resource} {name}"
             yield bad(f"{what}: {why}", look)
         else:
             yield good(f"{what} is ready")
 
 
 def _pods(facts: Facts, key: str, name: str) -> list[Object]:
-    return [pod for pod in facts.all(POD, facts.site.argo.namespace) if label(pod, key) == name]
+    return [pod for pod in facts.all(POD, facts.site.trigger_namespace) if label(pod, key) == name]
 
 
 def _not_alive(part: Object, pods: list[Object], *, has_pods: bool) -> str | None:
@@ -92,7 +99,7 @@ def _heard(facts: Facts, generation: ControlPlaneGeneration, run: Object | None)
     if decision.need is not Need.START:
         return unknown(seen, submit)
     namespace = facts.site.argo.namespace
-    if _is_newer(facts.get(SENSOR, namespace, TRIGGER), generation):
+    if _is_newer(facts.get(SENSOR, facts.site.trigger_namespace, TRIGGER), generation):
         return unknown(f"{generation} is older than the Sensor; the next change will test the trigger")
     if any(_is_newer(run, generation) for run in facts.all(WORKFLOW, namespace) if _covers(run, generation)):
         return unknown(f"{generation}: its event was lost, but a run was started manually")

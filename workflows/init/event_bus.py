@@ -1,0 +1,72 @@
+"""Choose the EventBus for a new config file."""
+
+from guards.core.wording import few
+from guards.kube.api.client import Client
+from guards.kube.errors import Forbidden, NotFound, NotServed
+from guards.kube.fields import label, text
+from guards.kube.ports import Object
+from workflows.doctor.controllers import container_of
+from workflows.doctor.kinds import EVENT_BUS, EVERYWHERE, SENSOR
+from workflows.manifests.metadata import PART_OF
+from workflows.sensor import NAME, runs_namespace
+from workflows.site import EventBus
+
+USUAL_NAMESPACE = "argo-events"
+BY_HAND = "so commits start no runs. Start them with: capi-rollout submit"
+
+
+def detect(client: Client, controllers: list[Object], of_runs: str) -> tuple[EventBus | None, str]:
+    """Return the bus, if there is one to use, and a note for the user, which may be empty."""
+    try:
+        beside_runs = _names_by_namespace(client, of_runs)
+    except NotServed:
+        return None, f"Argo Events is not installed, {BY_HAND}"
+    if beside_runs:
+        return EventBus(name=_preferred(beside_runs[of_runs])), ""
+    try:
+        names = _names_by_namespace(client, EVERYWHERE)
+    except Forbidden:
+        names = {}
+    # Whoever can start a pod beside the Sensor can start runs. So an application's bus is only mentioned.
+    for namespace in (*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE):
+        if namespace in names and not other_installation(client, namespace, of_runs):
+            bus = EventBus(name=_preferred(names[namespace]), namespace=namespace)
+            return bus, f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}; runs, in {of_runs}."
+    note = f"Namespace {of_runs} has no EventBus, {BY_HAND}"
+    if names:
+        keys = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
+        note += f"\nTo use a bus in {few(sorted(names))}, set in the config file: {keys}"
+    return None, note
+
+
+def other_installation(client: Client, namespace: str, of_runs: str) -> str:
+    """Return the runs' namespace of another installation whose Sensor is in `namespace`, or "".
+
+    Two cannot share a namespace, because their Sensors, EventSources and ServiceAccounts have the same names.
+    """
+    try:
+        sensor = client.get(SENSOR, namespace, NAME)
+    except (Forbidden, NotFound, NotServed):
+        return ""
+    is_exported = all(label(sensor, key) == value for key, value in PART_OF.items())
+    return runs_namespace(sensor) if is_exported and runs_namespace(sensor) != of_runs else ""
+
+
+def _names_by_namespace(client: Client, namespace: str) -> dict[str, list[str]]:
+    names: dict[str, list[str]] = {}
+    for bus in client.list(EVENT_BUS, namespace, "", dict):
+        names.setdefault(text(bus, "metadata", "namespace"), []).append(text(bus, "metadata", "name"))
+    return names
+
+
+def _preferred(names: list[str]) -> str:
+    return "default" if "default" in names else min(names)
+
+
+def _namespaces_of_argo_events(deployments: list[Object]) -> list[str]:
+    """The Deployments that Argo Events creates for Sensors and EventSources have its image too, and an owner."""
+    return [
+        text(deployment, "metadata", "namespace")
+        for deployment in deployments
+        if container_of(deployment, "argo-events") and not deployment["metadata"].get("ownerReferences")
+    ]
