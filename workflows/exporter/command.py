@@ -43,7 +43,10 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     """
     found = export_files(load_site(site, for_export=True), site.parent, check=check or diff, image=image, only=only)
     rows = [{"path": str(change.path), "change": change.verb} for change in found.changes]
-    todos = [{"path": str(todo.path), "add": todo.add, "remove": todo.remove} for todo in found.todos]
+    todos = [
+        {"path": str(todo.path), "add": todo.add, "remove": todo.remove, "moved": list(todo.moved)}
+        for todo in found.todos
+    ]
     changed = [f"{row['change']} {row['path']}" for row in rows]
     emit(
         {"files": [str(path) for path in found.files], "changes": rows, "kustomizations": todos},

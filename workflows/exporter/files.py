@@ -8,7 +8,7 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path, PurePath, PurePosixPath
 
@@ -16,6 +16,7 @@ import yaml
 
 from guards.shared.hooks import Phase
 from guards.shared.text import described
+from workflows.exporter import moves
 from workflows.exporter.changes import Change, normalized
 from workflows.exporter.gate_notes import notes as gate_notes
 from workflows.exporter.hook_notes import notes as hook_notes
@@ -116,6 +117,10 @@ class Todo:
     path: PurePosixPath
     add: Manifest
     remove: Manifest
+    namespace: str = ""
+    """Its `namespace:`, if that moves exported objects."""
+    moved: tuple[str, ...] = ()
+    """Those objects, each as `Kind namespace/name`."""
 
     def text(self) -> str:
         """Return a message that lists, as YAML, the entries that the user must add to or remove from this
@@ -124,6 +129,8 @@ class Todo:
         parts = [f"{self.path} is yours and lacks:\n{yamls.dump(self.add)}"] if self.add else []
         if self.remove:
             parts.append(f"{self.path} is yours and names files that are not there:\n{yamls.dump(self.remove)}")
+        if self.moved:
+            parts.append(moves.advice(self.path, self.namespace, self.moved))
         return "".join(parts)
 
 
@@ -204,7 +211,7 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     saved = tuple(change.against(_read_saved(root / change.path)) for change in changes)
     if not check:
         _write(root, saved)
-    todos = tuple(_todos(site, hand_written, files - gone))
+    todos = tuple(_todos(site, hand_written, files - gone, texts))
     notes = (*patch_notes, *_notes(site, hand_written), *_abandoned(site, root), *gate_notes(site, root, changes))
     templates = _hook_templates(site, texts)
     notes += (*filter(None, [uncompiled_warning(site)]), *hook_notes(site, templates), *removed_hooks(changes))
@@ -276,7 +283,9 @@ def _left_over(site: Site, root: Path, texts: dict[PurePosixPath, str]) -> list[
     return [Change(path, old, None) for path, old in ours if path not in texts and old.startswith(HEADER)]
 
 
-def _todos(site: Site, hand_written: Kustomizations, files: set[PurePosixPath]) -> Iterator[Todo]:
+def _todos(
+    site: Site, hand_written: Kustomizations, files: set[PurePosixPath], texts: dict[PurePosixPath, str]
+) -> Iterator[Todo]:
     """Yield the edits that the user's kustomizations need. `files` are the paths that exist after the export."""
     wanted = kustomizations(site) if hand_written else {}
     by_folder = defaultdict(set)
@@ -285,7 +294,11 @@ def _todos(site: Site, hand_written: Kustomizations, files: set[PurePosixPath]) 
     for ours, (path, content) in hand_written.items():
         beside = by_folder[path.parent]
         todo = Todo(path, kustomize.lacking(wanted[ours], content), kustomize.dangling(content, beside))
-        if todo.add or todo.remove:
+        if namespace := str(content.get("namespace") or ""):
+            exported = (text for file, text in texts.items() if file.parent == path.parent)
+            if moved := moves.moved_by(namespace, exported):
+                todo = replace(todo, namespace=namespace, moved=moved)
+        if todo.add or todo.remove or todo.moved:
             yield todo
 
 

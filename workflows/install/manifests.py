@@ -32,7 +32,8 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], 
     if not found.has_image:
         raise Problem(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
     todos = [each.text().rstrip() for each in found.todos]
-    if todos and applies:  # kubectl would install only a part
+    # kubectl would install only a part. A binding whose RolloutPermit is elsewhere rejects every update.
+    if (todos and applies) or any(each.moved for each in found.todos):
         raise Problem(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
     notes = [*todos, *found.notes, found.validation, *found.not_checked, found.placeholder]
     notes = [each for each in notes if each and each != crd_first(path.parent)]  # `_apply` does that
