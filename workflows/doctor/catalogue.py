@@ -3,7 +3,7 @@
 The `doctor` command runs them, and the table in docs/cli.md is generated from the list.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import CONTROL_PLANE
@@ -47,6 +47,8 @@ class Check:
     find: Callable[[Facts], Iterator[Row]]
     settles: bool = False
     """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
+    is_prerequisite: bool = False
+    """Whether it concerns what must be there before an installation. It may only use what `collect.read` returns."""
 
 
 def _accounts(facts: Facts) -> Iterator[Row]:
@@ -68,6 +70,13 @@ def _template(facts: Facts) -> Iterator[Row]:
     yield from referenced.templates(facts)
 
 
+def _gate_provider(facts: Facts) -> Iterator[Row]:
+    of_watched = list(providers.of_watched_clusters(facts))
+    if facts.site.enforced or not of_watched:
+        yield from gate.if_enforced(providers.gateable)(facts)
+    yield from of_watched
+
+
 _DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 CHECKS = (
@@ -82,13 +91,22 @@ CHECKS = (
         "each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
         "kubectl get clusters -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
         providers.clusters,
+        is_prerequisite=True,
     ),
-    Check("cluster-api", "Cluster API 1.11 or newer", _DEPLOYMENTS, programs.cluster_api, settles=True),
+    Check(
+        "cluster-api",
+        "Cluster API 1.11 or newer",
+        _DEPLOYMENTS,
+        programs.cluster_api,
+        settles=True,
+        is_prerequisite=True,
+    ),
     Check(
         "talos-providers",
         "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs",
         f"kubectl api-resources --api-group {CONTROL_PLANE}",
         providers.talos,
+        is_prerequisite=True,
     ),
     Check(
         "gates",
@@ -96,12 +114,14 @@ CHECKS = (
         "with `storage`, InPlaceUpdates is a warning",
         _DEPLOYMENTS,
         programs.gates,
+        is_prerequisite=True,
     ),
     Check(
         "namespaces",
         "the namespaces of the runs, the EventBus and the Clusters exist",
         "kubectl get namespaces",
         installed.namespaces,
+        is_prerequisite=True,
     ),
     Check(
         "argo-workflows",
@@ -109,6 +129,7 @@ CHECKS = (
         "argo.namespace and argo.instanceID; a newer minor release is a warning",
         _DEPLOYMENTS,
         argo.controller,
+        is_prerequisite=True,
     ),
     Check(
         "argo-instance",
@@ -121,19 +142,28 @@ CHECKS = (
         "no setting of the workflow controller changes an outcome or shortens retention",
         _DEPLOYMENTS,
         argo_defaults.defaults,
+        is_prerequisite=True,
     ),
     Check(
         "pod-security",
         "Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
         f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
         pod_security.admitted,
+        is_prerequisite=True,
     ),
-    Check("argo-events", "Argo Events 1.9.6 or newer, or events.enabled: false", _DEPLOYMENTS, programs.argo_events),
+    Check(
+        "argo-events",
+        "Argo Events 1.9.6 or newer, or events.enabled: false",
+        _DEPLOYMENTS,
+        programs.argo_events,
+        is_prerequisite=True,
+    ),
     Check(
         "health-override",
         "Argo CD does not wait for MachineDeployments",
         f"kubectl get configmaps -A --field-selector metadata.name={SETTINGS}",
         around.health_override,
+        is_prerequisite=True,
     ),
     Check(
         "accounts",
@@ -160,7 +190,8 @@ CHECKS = (
         "gate-provider",
         "enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
         _DEPLOYMENTS,
-        gate.if_enforced(providers.gateable),
+        _gate_provider,
+        is_prerequisite=True,
     ),
     Check(
         "protect",
@@ -193,12 +224,14 @@ CHECKS = (
         "each MachineDeployment under `exempt` exists",
         "kubectl get machinedeployments -A",
         exempt.pools,
+        is_prerequisite=True,
     ),
     Check(
         "self-managed",
         "enforce mode on a self-managed cluster: Argo Workflows and the steps can run with one worker gone",
         "kubectl describe nodes",
         gate.if_enforced(scheduling.self_managed),
+        is_prerequisite=True,
     ),
     Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", installed.image),
     Check(
@@ -249,9 +282,9 @@ CHECKS = (
 )
 
 
-def examine(facts: Facts) -> Iterator[tuple[Check, Row]]:
+def examine(facts: Facts, checks: Iterable[Check] = CHECKS) -> Iterator[tuple[Check, Row]]:
     """Run every check and yield its rows. Each check yields at least one, even if its data could not be read."""
-    for check in CHECKS:
+    for check in checks:
         try:
             found = list(check.find(facts))
         except NotServed as error:

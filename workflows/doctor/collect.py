@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
@@ -70,6 +71,25 @@ def look(client: Client, site: Site) -> Facts:
 
     Raise KubeError if an initial discovery request, which any API server answers, fails.
     """
+    return replace(
+        read(client, site),
+        denied={account: _answer(partial(_denied, client, site, account)) for account in accounts(site)},
+        access=access.review(client, site),
+        health_checks=try_checks(
+            client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
+        ),
+        proofs={
+            (c.namespace, c.name): _answer(partial(_prove_gate, client, c.namespace, c.name)) for c in site.enforced
+        },
+        protections={
+            (c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name, _probe_protection))
+            for c in filter(site.protects, site.clusters)
+        },
+    )
+
+
+def read(client: Client, site: Site) -> Facts:
+    """Return only the stored objects: no permission is reviewed, no write tried and no workload cluster contacted."""
     client.served_version(LEASE)
     clusters = {
         (CLUSTER, each.namespace, each.name): _answer(partial(client.get, CLUSTER, each.namespace, each.name))
@@ -96,18 +116,8 @@ def look(client: Client, site: Site) -> Facts:
         served={kind: _answer(partial(client.served_version, kind)) for kind in _served(site)},
         single=single,
         many=many,
-        denied={account: _answer(partial(_denied, client, site, account)) for account in accounts(site)},
-        access=access.review(client, site),
-        health_checks=try_checks(
-            client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
-        ),
-        proofs={
-            (c.namespace, c.name): _answer(partial(_prove_gate, client, c.namespace, c.name)) for c in site.enforced
-        },
-        protections={
-            (c.namespace, c.name): _answer(partial(prove, client, c.namespace, c.name, _probe_protection))
-            for c in filter(site.protects, site.clusters)
-        },
+        denied={},
+        proofs={},
     )
 
 

@@ -20,6 +20,8 @@ class Row:
 
     If empty, the check's default inspection command is shown.
     """
+    upgrade: str = ""
+    """If a controller is too old: to which release to upgrade it, and how."""
 
 
 def good(seen: str) -> Row:
@@ -32,3 +34,8 @@ def bad(seen: str, next: str = "") -> Row:
 
 def unknown(seen: str, next: str = "") -> Row:
     return Row(Mark.UNKNOWN, seen, next)
+
+
+def too_old(seen: str, upgrade: str) -> Row:
+    """An upgrade can release a pending rollout, so the next step is the procedure, and not the bare command."""
+    return Row(Mark.BAD, seen, "follow docs/migrating.md#upgrade-the-controllers", upgrade)

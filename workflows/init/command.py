@@ -17,6 +17,7 @@ from workflows.terminal.options import (
     Context,
     Kubeconfig,
     Namespace,
+    load_site,
     management_cluster,
 )
 
@@ -66,6 +67,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
     Looks for storage in each workload cluster, with Cluster API's kubeconfig. Only --install-crd changes a cluster.
     """
+    from workflows.doctor import collect, prerequisites
     from workflows.doctor.checks import sync_period
     from workflows.init import config_file, found, register, text
 
@@ -73,7 +75,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
     if machines is None and provider is not None:
         raise Problem(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
-    step_image = _image(image)
+    step_image, upgrades = _image(image), ""
     if machines is not None:
         runs, chosen = found.Runs(namespace or ARGO_NAMESPACE), [_given(cluster, cluster_namespace, machines, provider)]
         bundle = False
@@ -87,6 +89,10 @@ def init(  # noqa: PLR0913 - a parameter is a flag
             then = (lambda: register.install(client)) if install_crd else None
             period = sync_period.detect(controllers, (each.provider for each in chosen if each.enforce))
             config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle, sync_period=period), then)
+            written = load_site(site)
+            if too_old := prerequisites.unmet(collect.read(client, written)).upgrades:
+                again = f"Delete {site}, and repeat this command: it gates a cluster only if the provider allows that."
+                upgrades = f"Next, before you apply anything, {prerequisites.in_order(written, too_old, again)}"
     notes = [f"{each}: {note}" for each in chosen for note in each.notes]
     for note in filter(None, (*notes, *runs.notes, step_image.placeholder_warning)):
         say(note)
@@ -94,7 +100,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     names = ", ".join(each.name for each in chosen)
     file = f"--site {shlex.quote(str(site))}"
     connects = "".join(f"capi-rollout connect {file} --cluster {each} && " for each in chosen if each.enforce)
-    say(f"{site}: {names}. Next: {connects}capi-rollout export {file}{apply}")
+    say(f"{site}: {names}. " + (upgrades or f"Next: {connects}capi-rollout export {file}{apply}"))
 
 
 def _image(given: str | None) -> "Image":

@@ -10,9 +10,10 @@ from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import label
 from guards.shared.naming import WORKFLOW_TEMPLATE
+from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import Check, examine
 from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
-from workflows.doctor.collect import look
+from workflows.doctor.collect import look, read
 from workflows.doctor.rows import Mark, Row
 from workflows.init import event_bus, found
 from workflows.install import access, config, gates, manifests, sync_period
@@ -45,11 +46,15 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     controllers = found.deployments(client)
     chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
     site, root = chosen.site, asked.path.parent
+    of_prerequisites = _require_supported_versions(client, site, asked.path)
     of_gates = gates.require_safe_apply(client, site)
     _require_own_trigger(client, site)
     of_template = _require_own_template(client, site, asked.path)
     exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
-    steps, notes = [*chosen.steps, *exporting], [*chosen.notes, *export_notes, *of_template, *of_gates]
+    steps, notes = (
+        [*chosen.steps, *exporting],
+        [*chosen.notes, *export_notes, *of_prerequisites, *of_template, *of_gates],
+    )
     if route:  # before the gate, which holds every machine while runs cannot read its cluster
         route.require_one_cluster(site)
         for cluster in site.enforced:
@@ -61,6 +66,20 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     if asked.shortens_sync_period:
         steps += sync_period.shorten_steps(client, controllers, site)
     return Setup(site, steps, notes)
+
+
+def _require_supported_versions(client: Client, site: Site, path: Path) -> list[str]:
+    """Refuse a controller that is too old. Return a note for whatever else `doctor` can find beforehand."""
+    unmet = prerequisites.unmet(read(client, site))
+    if unmet.is_unsupported:
+        steps = prerequisites.in_order(site, unmet.upgrades, "Repeat this command.")
+        raise Problem(
+            Exit.REFUSED, f"the management cluster's controllers are too old. Nothing was changed. Next, {steps}"
+        )
+    if not unmet.upgrades:
+        return list(unmet.warnings)
+    steps = prerequisites.in_order(site, unmet.upgrades, f"Enable `enforce` in {path}, and repeat this command.")
+    return [*unmet.warnings, f"To gate the clusters, {steps}"]
 
 
 def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:

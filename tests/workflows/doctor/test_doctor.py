@@ -144,7 +144,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
         "cluster-api",
         image("capi", "mirror:5000/cluster-api-controller:v1.9.11"),
         "1.9.11",
-        "kubectl get deployments -A",
+        "follow docs/migrating.md",
     ),
     "no Talos provider": (
         "talos-providers",
@@ -159,9 +159,19 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
         "namespace argo",
         "kubectl create namespace argo",
     ),
-    "old Argo": ("argo-workflows", image("workflow", "x/workflow-controller:v3.7.17"), "3.7.17", "kubectl get"),
-    "old line": ("argo-workflows", image("workflow", "x/workflow-controller:v4.0.9"), "4.0.9", "kubectl get"),
-    "old events": ("argo-events", image("controller", "x/argo-events:v1.9.5"), "1.9.5", "kubectl get deployments -A"),
+    "old Argo": (
+        "argo-workflows",
+        image("workflow", "x/workflow-controller:v3.7.17"),
+        "3.7.17",
+        "follow docs/migrating.md",
+    ),
+    "old line": (
+        "argo-workflows",
+        image("workflow", "x/workflow-controller:v4.0.9"),
+        "4.0.9",
+        "follow docs/migrating.md",
+    ),
+    "old events": ("argo-events", image("controller", "x/argo-events:v1.9.5"), "1.9.5", "follow docs/migrating.md"),
     "own check": ("health-override", argo_cds_own_check, "Progressing", "kubectl -n argocd patch configmap"),
     "no check": (
         "health-override",

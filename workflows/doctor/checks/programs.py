@@ -10,7 +10,7 @@ from guards.kube.ports import Object
 from workflows.doctor.controllers import container_of
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import DEPLOYMENT, EVENT_SOURCE, EVERYWHERE
-from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.doctor.rows import Row, bad, good, too_old, unknown
 from workflows.live.feature_gates import IN_PLACE, UNDRAINED, enables
 from workflows.site.storage import entries_of
 
@@ -25,6 +25,8 @@ LEAST: dict[str, tuple[Version, ...]] = {
     "argo-events": ((1, 9, 6),),
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
+MINORS_AT_ONCE = 3
+"""By how many minor releases Cluster API supports an upgrade. From below 1.10, clusterctl does not enforce that."""
 
 
 def cluster_api(facts: Facts) -> Iterator[Row]:
@@ -73,10 +75,26 @@ def release(found: list[Object], image: str, served: str) -> Row:
         return unknown(f"served at {served}; the image of {describe(found[0])} has no version tag")
     seen = f"{dotted(version)}, served at {served}"
     if not _will_do(version, LEAST[image]):
-        return bad(seen)
+        return too_old(seen, _upgrade(image, version))
     return (
         good(seen) if whole(found[0], "status", "readyReplicas") else bad(f"{seen}; {describe(found[0])} is not ready")
     )
+
+
+def _upgrade(image: str, version: Version) -> str:
+    oldest = next(least for least in LEAST[image] if least > version)
+    if image != CAPI:
+        name = "Argo Events" if image == "argo-events" else "Argo Workflows"
+        return f"Upgrade {name} from {dotted(version)} to {dotted(oldest)} or a later patch."
+    furthest = version[0], version[1] + MINORS_AT_ONCE
+    if furthest < oldest[:2]:
+        target = f"{dotted(oldest[:2])} in steps, first to at most {dotted(furthest)}"
+    elif furthest == oldest[:2]:
+        target = f"{dotted(furthest)}, and no further in one step"
+    else:
+        target = f"at least {dotted(oldest[:2])}, and in one step to at most {dotted(furthest)}"
+    command = "clusterctl upgrade apply --core cluster-api:VERSION"
+    return f"Upgrade Cluster API from {dotted(version)} to {target}, with the clusterctl of that release: {command}"
 
 
 def dotted(version: tuple[int, ...]) -> str:

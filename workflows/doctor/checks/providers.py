@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.judge.talos import releases
 from guards.judge.talos.releases import PROVIDER_IMAGE
@@ -17,11 +18,11 @@ from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL, CONTROL_PLANE_LABEL, policy_name
 from guards.talos.versions import minor
 from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import running, version_of
+from workflows.doctor.checks.programs import dotted, running, version_of
 from workflows.doctor.controllers import container_of, option
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE, POLICY, SERVICE_ACCOUNT
-from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.doctor.rows import Mark, Row, bad, good, too_old, unknown
 from workflows.site import Cluster
 
 EXPORT = "in rollout.yaml, then capi-rollout export"
@@ -118,7 +119,17 @@ def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     rows = list(provider_rows(adapter, machines, found))
     if account := facts.site.service_account_of(cluster):
         rows += _account(facts, cluster, account, found)
-    yield from (Row(row.mark, f"{where}: {row.seen}", row.next) for row in rows)
+    yield from (replace(row, seen=f"{where}: {row.seen}") for row in rows)
+
+
+def of_watched_clusters(facts: Facts) -> Iterator[Row]:
+    """Warn about a release that keeps a cluster in watch mode."""
+    for cluster in facts.site.clusters:
+        adapter = facts.site.adapter_of(cluster)
+        if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):
+            for deployment in controllers(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace):
+                if (row := _release(adapter, adapter.gate, deployment)).upgrade:
+                    yield replace(row, mark=Mark.UNKNOWN, seen=f"{cluster.namespace}/{cluster.name}: {row.seen}")
 
 
 def controllers(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
@@ -167,7 +178,10 @@ def _release(adapter: Adapter, gate: AnnotationGate, deployment: Object) -> Row:
         return unknown(f"the image of {describe(deployment)} has no version; it may not be gated")
     seen = f"{adapter.kind} provider {'.'.join(map(str, version))}"
     if version < first:
-        return bad(f"{seen} removes the etcd member before any API write and cannot be gated")
+        command = f"clusterctl upgrade apply --control-plane talos:v{dotted(first)}"
+        upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(first)}: {command}"
+        cause = f"{seen} removes the etcd member before any API write and cannot be gated; {dotted(first)} can"
+        return too_old(cause, upgrade)
     if version >= unknown_from:
         return bad(f"{seen} is not known to set etcd-leaving first, so the gate cannot be relied on")
     return good(seen)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from guards.core.rollout.resync import ControlPlaneGeneration, Need, judge
 from guards.kube.access import WORKFLOW
-from guards.kube.errors import Malformed
+from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import instant, items, label, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
@@ -45,6 +45,17 @@ def parts(facts: Facts) -> Iterator[Row]:
             yield bad(f"{what}: {why}", look)
         else:
             yield good(f"{what} is ready")
+
+
+def lacks_its_bus(facts: Facts) -> bool:
+    """Return whether the trigger needs an EventBus that is neither exported nor there."""
+    site, bus = facts.site, facts.site.events.event_bus
+    if not site.has_trigger or bus.jetstream:
+        return False
+    try:
+        return facts.get(EVENT_BUS, site.trigger_namespace, bus.name) is None
+    except KubeError:  # the check `argo-events` reports a missing Argo Events
+        return False
 
 
 def _pods(facts: Facts, key: str, name: str) -> list[Object]:

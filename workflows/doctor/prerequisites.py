@@ -1,0 +1,48 @@
+"""What the management cluster lacks before anything is installed, for `init` and `install`."""
+
+from dataclasses import dataclass
+
+from guards.shared.cli_hints import cli_hint
+from workflows.doctor.catalogue import CHECKS, examine
+from workflows.doctor.checks import trigger
+from workflows.doctor.facts import Facts
+from workflows.doctor.rows import Mark
+from workflows.doctor.table import next_command
+from workflows.site import Site
+
+
+@dataclass(frozen=True, slots=True)
+class Unmet:
+    upgrades: tuple[str, ...]
+    """How to upgrade each controller that is too old. Cluster API comes before its provider, as clusterctl needs."""
+    is_unsupported: bool
+    """Whether the config file cannot work without those upgrades. Watch mode works with a provider that is too old."""
+    warnings: tuple[str, ...]
+    """The other failed checks. The manifests that are about to be applied may fix them."""
+
+
+def unmet(facts: Facts) -> Unmet:
+    upgrades, warnings, is_unsupported = [], [], False
+    prerequisites = [check for check in CHECKS if check.is_prerequisite]
+    for check, row in examine(facts, prerequisites):
+        if row.upgrade:
+            upgrades.append(row.upgrade)
+            is_unsupported |= row.mark is Mark.BAD
+        elif row.mark is Mark.BAD:
+            warnings.append(f"warning: {row.seen} [{check.name}]. Next: {next_command(check, row)}")
+    if trigger.lacks_its_bus(facts):
+        bus = f"EventBus {facts.site.trigger_namespace}/{facts.site.events.event_bus.name}"
+        warnings.append(f"warning: {bus} does not exist, so commits start no runs. Next: {trigger.NAME_THE_BUS}")
+    return Unmet(tuple(dict.fromkeys(upgrades)), is_unsupported, tuple(warnings))
+
+
+def in_order(site: Site, upgrades: tuple[str, ...], last: str) -> str:
+    """Return the numbered steps of the upgrades. `last` is the step that follows them."""
+    first = site.clusters[0]
+    at_rest = (
+        "Finish or revert each cluster's pending changes, and wait for all Workflows to end: a restarted controller "
+        "can continue a stalled rollout. Change no machines until the end. "
+        f"See: {cli_hint('plan', first.name, first.namespace)}"
+    )
+    steps = [f"  {number}. {step}" for number, step in enumerate((at_rest, *upgrades, last), 1)]
+    return "\n".join(["in this order (docs/migrating.md#upgrade-the-controllers):", *steps])
