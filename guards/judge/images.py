@@ -75,7 +75,7 @@ def _of_kubeadm(successor: Successor) -> Iterator[Needed]:
         ("kube-apiserver", registry, version.replace("+", "_") if minor(version) else ""),
         ("etcd", cluster.at(*etcd, "imageRepository") or registry, cluster.text(*etcd, "imageTag")),
     ):
-        if node and node.text() and tag and "${" not in node.text() + tag:
+        if node and node.text() and tag and not (config.is_substituted and "${" in node.text() + tag):
             image = in_registry(f"{node.text()}/{name}:{tag}", {}, ())
             yield Needed(f"{name} image", config, node, image, named=name == "etcd", certain=False)
 

@@ -12,7 +12,7 @@ from guards.shared.located import Node
 _ADDRESS = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
 _OF_A_DISK = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
 """KubeVirt's disks, and the image of a Docker machine, which may have been loaded without a registry."""
-NOT_A_REFERENCE_YET = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
+_NOT_A_REFERENCE_YET = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
 """In a file, a container image that a template engine, a secret store or Kustomize may yet fill in."""
 _NAMES_AN_IMAGE = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
 _VERSION = re.compile(
@@ -38,6 +38,11 @@ class Needed:
     """Whether the step pods have to reach it. Any other image holds a run only if it is reported missing."""
 
 
+def is_reference(of: Part, text: str) -> bool:
+    """Return whether a container image in a file will be applied as it is written."""
+    return of.keeps_a_variable(text) or not _NOT_A_REFERENCE_YET.search(text)
+
+
 def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
     """Yield the images that the template gives an address for: any URL in a field such as `image.url`."""
     if template.kind == "TinkerbellMachineTemplate":
@@ -45,7 +50,7 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
         return
     is_metal3 = template.kind == "Metal3MachineTemplate"
     for field, node in _texts(template.spec):
-        is_final = live or "${" not in node.value
+        is_final = live or not template.is_substituted or "${" not in node.value
         if "image" in field.lower() and _ADDRESS.search(field) and "://" in node.value and is_final:
             if not field.endswith("checksum"):
                 yield Needed("OS image", template, node, at_url(node.value), must_answer=is_metal3)
@@ -54,7 +59,7 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
                 lists = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
                 checksums = replace(at_url(node.value), lists=lists)
                 yield Needed("checksum file", template, node, checksums, must_answer=is_metal3)
-        elif node.value and _OF_A_DISK.search(field) and (live or not NOT_A_REFERENCE_YET.search(node.value)):
+        elif node.value and _OF_A_DISK.search(field) and (live or is_reference(template, node.value)):
             address = node.value.replace("docker://", "oci://", 1)
             image = at_url(address if "://" in address else f"oci://{address}")
             yield Needed("OS image", template, node, image, certain=not field.endswith("customImage"))

@@ -1,5 +1,6 @@
 """The input of the rules: what a command knows about the machine that a pool would create next."""
 
+import re
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -21,6 +22,11 @@ NOWHERE = Place("", 0)
 """The location of a value that was not read from a file."""
 SERVER_KEYS = ("configPatches", "strategicPatches", "environmentRef")
 """The keys of a Sidero Server's spec that shape its machine. Others can hold the BMC password."""
+VARIABLE = re.compile(r"\$\{\w[^}\n]*\}|\{\{")
+"""Text that Flux or a template engine replaces, if one of them handles the object. Shell scripts have it too."""
+_PLACEHOLDER = re.compile(rf"{VARIABLE.pattern}|ENC\[|<path:")
+_SECRET = re.compile(r"ENC\[|<path:")
+"""A value of SOPS, or of Argo CD's Vault plugin, which Argo CD can choose without a trace in the Application."""
 BLANK_POOL = Pool(
     kind="",
     name="",
@@ -51,9 +57,20 @@ class Part:
     """
     certain: bool = True
     """False for a Server that the pool may not be given, and for a template that a ClusterClass may patch."""
+    is_substituted: bool = True
+    """False if the object is known to be applied with its variables as they are written."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
+
+    @property
+    def placeholder(self) -> re.Pattern[str]:
+        """The pattern of the text in a file that something may replace before the object is applied."""
+        return _PLACEHOLDER if self.is_substituted else _SECRET
+
+    def keeps_a_variable(self, text: str) -> bool:
+        """Return whether the text has a variable that nothing will replace."""
+        return not self.is_substituted and bool(VARIABLE.search(text))
 
 
 class NotYaml(ValueError):

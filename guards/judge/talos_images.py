@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from guards.core.preconditions.images import Image, Mirror, in_registry
-from guards.judge.os_images import NOT_A_REFERENCE_YET, Needed
+from guards.judge.os_images import Needed, is_reference
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN
 from guards.judge.talos.rendering import rendered
@@ -80,14 +80,13 @@ def _needed(successor: Successor) -> dict[str, Needed]:
         if is_off or (path[0] == "cluster" and not successor.is_control_plane):
             continue
         if reference := settings.get("image"):
-            if successor.means.live or not NOT_A_REFERENCE_YET.search(reference):
+            own = rendering.documents.get((kind, "")) if kind else None
+            node = (own and own.at(*below, "image")) or rendering.main.nearest(*path, "image")[0]
+            patch = rendering.author(node)
+            author = patch.of if patch else config
+            if successor.means.live or is_reference(author, reference):
                 image = in_registry(reference, mirrors, private)
-                own = rendering.documents.get((kind, "")) if kind else None
-                node = (own and own.at(*below, "image")) or rendering.main.nearest(*path, "image")[0]
-                patch = rendering.author(node)
-                found[name] = Needed(
-                    f"{name} image", patch.of if patch else config, node, image, must_answer=name == _INSTALLER
-                )
+                found[name] = Needed(f"{name} image", author, node, image, must_answer=name == _INSTALLER)
         elif registry and has_defaults:
             image = in_registry(f"{registry}/{name}:{version}", mirrors, private)
             at = successor.version

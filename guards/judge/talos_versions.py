@@ -58,8 +58,10 @@ class _Talos:
 def talos_version_format(successor: Successor) -> Iterator[Finding]:
     """The bootstrap provider can parse `talosVersion`."""
     config, node = successor.talos, _contract(successor)
-    is_open = node is None or ("${" in node.text() and not successor.means.live)
-    if config and node and not is_open and not (isinstance(node.value, str) and _CONTRACT.match(node.value)):
+    if config is None or node is None:
+        return
+    is_open = "${" in node.text() and config.is_substituted and not successor.means.live
+    if not is_open and not (isinstance(node.value, str) and _CONTRACT.match(node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
         yield Finding(Level.ERROR, config, node, text)
 

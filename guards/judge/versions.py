@@ -29,7 +29,8 @@ def version_name(successor: Successor) -> str:
 def version_format(successor: Successor) -> Iterator[Finding]:
     """The version is vX.Y.Z. One that does not begin like a version is a placeholder, which something replaces."""
     version = successor.version.text()
-    if re.match(r"[vV]?\d", version) and not _VERSION.fullmatch(version) and "${" not in version:
+    is_final = successor.pool.keeps_a_variable(version) or (re.match(r"[vV]?\d", version) and "${" not in version)
+    if is_final and not _VERSION.fullmatch(version):
         text = f"version is {version[:40]!r}, expected vX.Y.Z such as v1.36.1"
         # Only Talos makes an image tag of vX.Y. That the API server rejects a new one is a rule of `verify`.
         if _TOLERATED.fullmatch(version) and not successor.is_control_plane and not successor.uses_talos:

@@ -94,6 +94,8 @@ class Tree:
     """A predicate for whether a file is, or may be, committed to git without git-level encryption."""
     not_checked: list[Unchecked] = field(default_factory=list)
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
+    verdicts: dict[object, object] = field(default_factory=dict, repr=False)
+    """What talosctl has said, by its whole input. The copies of a tree share it, and so may two trees."""
     comparisons: "list[tuple[Tree, list[Pair]]]" = field(default_factory=list, init=False, repr=False)
     """The earlier trees with which the subjects have been paired. See `rules.changes.both`."""
     _groups: dict[tuple[Callable[[Object], str], bool], dict[str, list[Applied]]] = field(default_factory=dict)
@@ -136,10 +138,19 @@ class Tree:
         Deployed manifests can refer only to objects that are deployed too. The result is cached, because there may be a
         thousand clusters.
         """
-        if (by, applier.reached) not in self._groups:
-            visible = (each for each in self.applied if each[0].reached or not applier.reached)
-            self._groups[by, applier.reached] = grouped((by(each[1]), each) for each in visible)
-        return self._groups[by, applier.reached]
+        return self._visible(by, applier.reached)
+
+    def _visible(self, by: Callable[[Object], str], reached: bool) -> dict[str, list[Applied]]:
+        if (by, reached) not in self._groups:
+            visible = (each for each in self.applied if each[0].reached or not reached)
+            self._groups[by, reached] = grouped((by(each[1]), each) for each in visible)
+        return self._groups[by, reached]
+
+    def is_substituted(self, item: Object) -> bool:
+        """Return whether one of the object's appliers may replace a variable in it."""
+        named = self._visible(name_of, self.reached).get(item.name, [])
+        appliers = [applier for applier, other in named if other is item]
+        return not appliers or any(applier.substitutes(item) for applier in appliers)
 
     @cached_property
     def argo_cds(self) -> ArgoCds:

@@ -19,7 +19,7 @@ from guards.judge.talos.rendering import (
     on_servers,
     rendered,
 )
-from guards.judge.talos.reporting import PLACEHOLDER, SIDERO_TEMPLATE, about, in_patch, on_metal, report
+from guards.judge.talos.reporting import SIDERO_TEMPLATE, about, in_patch, on_metal, report
 from guards.shared.located import Node
 from guards.talos.versions import minor
 
@@ -54,7 +54,7 @@ def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[Findin
         (("hostname", "source"), _HOSTNAME_SOURCES, "is not MachineName or InfrastructureName"),
     ):
         node = config.spec.at(*path)
-        if node and node.text() not in allowed and (successor.means.live or not PLACEHOLDER.search(node.text())):
+        if node and node.text() not in allowed and (successor.means.live or not config.placeholder.search(node.text())):
             yield report(Level.ERROR, config, node, f"{'.'.join(path)} {text}, {ending}")
     if not is_generated(config) and not config.spec.text(DATA):
         level = Level.ERROR if config.certain else Level.WARNING
@@ -65,7 +65,7 @@ def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Find
     """Each patch is YAML, has known keys in its first two levels, and leaves a configuration."""
     version = label(declared(successor) or TESTED)
     for patch in rendering.patches:
-        if patch.name == DATA and PLACEHOLDER.match(patch.text):
+        if patch.name == DATA and patch.of.placeholder.match(patch.text):
             continue
         if patch.unreadable:
             yield in_patch(patch, Node(None, patch.unreadable.place), f"the patch {patch.unreadable}; {_FIX}")
@@ -145,7 +145,9 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Find
     created = set()
     for file in rendering.main.items("machine", "files") if rendering.exact else ():
         verb, path = file.text("op"), file.text("path")
-        if PLACEHOLDER.search(verb) or PLACEHOLDER.match(path.lstrip("/")):
+        author = rendering.author(file)
+        placeholder = (author.of if author else successor.pool).placeholder
+        if placeholder.search(verb) or placeholder.match(path.lstrip("/")):
             continue
         is_in_var = path.lstrip("/").partition("/")[0] == "var"
         is_special = path == "/etc/cri/conf.d/20-customization.part" or (

@@ -1,6 +1,5 @@
 """Turn a check of one rendering into a rule over all the configurations that a pool's next machine may get."""
 
-import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import wraps
@@ -18,8 +17,6 @@ _METAL = (SIDERO_TEMPLATE, "DevMachineTemplate")
 
 Elsewhere the OS image decides, and it is usually one for a cloud platform, also with Metal3.
 """
-PLACEHOLDER = re.compile(r"\$\{\w+(?:[:=-][^}\n]*)?\}|\{\{|ENC\[|<path:")
-"""Text that Flux, a template engine, SOPS or Argo CD's Vault plugin replaces before the object is applied."""
 
 
 def is_metal(successor: Successor) -> bool:

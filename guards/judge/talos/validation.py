@@ -9,10 +9,11 @@ from hashlib import sha256
 from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
+from guards.judge.talos.placeholders import blanked, certain_rejection
 from guards.judge.talos.readers import needs
 from guards.judge.talos.releases import TESTED, label
 from guards.judge.talos.rendering import DATA, NETWORK, Patch, Rendering, declared, is_generated, on_servers
-from guards.judge.talos.reporting import PLACEHOLDER, is_metal, report
+from guards.judge.talos.reporting import is_metal, report
 from guards.talos.causes import FAILED_TEST, WITHHELD, WRONG_TYPE, cause
 from guards.talos.talosctl import SWITCH, Base, Talosctl, Unavailable
 from guards.talos.versions import minor
@@ -55,14 +56,19 @@ def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
         data="" if is_generated(config) else config.spec.text(DATA),
         installs=is_metal(successor),
     )
+    parts = [Patch(config, DATA, config.spec.at(DATA) or config.spec, base.data), *patches]
+    written = [part.text for part in parts]
+    blank = [blanked(part.text, part.of.placeholder) for part in parts] if successor.means.unfinished else written
+    if blank != written:
+        text = "the values in Talos patches that are placeholders or encrypted"
+        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
     try:
-        verdict = _cached(successor, base, [each.text for each in patches])
+        verdict = _cached(successor, base, written, blank)
     except Unavailable as reason:
         yield Finding(Level.UNKNOWN, config, config.spec, str(reason))
         return
     if verdict.cause:
-        data = Patch(config, DATA, config.spec.at(DATA) or config.spec, base.data)
-        yield _finding(successor, rendering, [data, *patches][verdict.patch + 1], verdict)
+        yield _finding(successor, rendering, parts[verdict.patch + 1], verdict)
     elif (provider := successor.provider_talos) and provider < (minor(verdict.program) or provider):
         kinds = (each.text("kind") for patch in patches if patch.of is config for each in patch.documents)
         if any(kinds):
@@ -75,8 +81,6 @@ def _not_asked(successor: Successor, config: Part, rendering: Rendering) -> str:
         return "the nested keys and the values of Talos patches, which need talosctl"
     if not config.certain or config is successor.pool:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
-    if successor.means.unfinished and any(PLACEHOLDER.search(each.text) for each in rendering.patches):
-        return "talosctl's verdict on Talos patches with placeholders or encrypted values"
     if (own := _server_patches(rendering)) and own not in successor.once(_first_servers):
         return f"talosctl's verdict on more than {MOST_SERVERS} different sets of Server patches"
     return ""
@@ -90,20 +94,20 @@ def _first_servers(successor: Successor) -> list[tuple[str, ...]]:
     return list(dict.fromkeys(filter(None, map(_server_patches, on_servers(successor)))))[:MOST_SERVERS]
 
 
-def _cached(successor: Successor, base: Base, texts: Sequence[str]) -> _Verdict:
-    content = json.dumps([repr(base), base.data, texts])
+def _cached(successor: Successor, base: Base, written: Sequence[str], blank: Sequence[str]) -> _Verdict:
+    content = json.dumps([repr(base), written, blank])
     kept, key = successor.means.kept, ("talosctl", sha256(content.encode()).digest())
     if key not in kept:
         assert successor.means.talosctl
-        kept[key] = _asked(successor.means.talosctl(), base, texts)
+        kept[key] = _asked(successor.means.talosctl(), base, written, blank)
     verdict: _Verdict = kept[key]
     return verdict
 
 
-def _asked(talosctl: Talosctl, base: Base, texts: Sequence[str]) -> _Verdict:
-    if (rejection := talosctl.rejection_of(base, texts)) is None:
+def _asked(talosctl: Talosctl, base: Base, written: Sequence[str], blank: Sequence[str]) -> _Verdict:
+    if (rejection := certain_rejection(talosctl, base, written, blank)) is None:
         return _Verdict(talosctl.version)
-    why = cause(rejection.message, talosctl.knows, [base.data, *texts])
+    why = cause(rejection.message, talosctl.knows, written)
     return _Verdict(talosctl.version, rejection.patch, why, rejection.may_be_newer)
 
 

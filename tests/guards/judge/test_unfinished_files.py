@@ -38,11 +38,6 @@ def test_a_file_whose_folder_is_filled_in_later_may_be_under_var() -> None:
     assert errors(strategic(file("create", "'/${FOLDER}/a'")), Means(unfinished=True)) == []
 
 
-def test_talosctl_is_not_asked_about_a_value_from_a_secret_store() -> None:
-    talosctl: Any = Rejecting
-    assert errors(strategic("machine: {ca: {crt: '<path:a#b>'}}"), Means(talosctl=talosctl, unfinished=True)) == []
-
-
 @pytest.mark.parametrize(("kind", "level"), [("TCPProbeConfig", "unknown"), ("TCPProbConfig", "error")])
 def test_an_older_talosctl_has_no_verdict_on_a_kind_of_a_newer_talos(kind: str, level: str) -> None:
     talosctl: Any = Rejecting

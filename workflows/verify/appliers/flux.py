@@ -145,6 +145,7 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
         build.unfilled = build.objects
         build.supplied = found
     build.objects = [variables.put_into(each) for each in build.objects]
+    build.unresolved = variables.unresolved
     for node in variables.broken:
         text = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
         build.problems.append(finding("build", item, node.place, text))

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 
+from guards.judge.successor import VARIABLE
 from workflows.verify.findings import Finding
 from workflows.verify.kustomize.build import Build
 from workflows.verify.objects import Object
@@ -116,6 +117,18 @@ class Applier:
         replaced.
         """
         return self.by_flux is not None and self.by_flux.root.text("spec", "suspend") == "True"
+
+    def substitutes(self, item: Object) -> bool:
+        """Return whether a variable that is left in one of the objects may still be replaced before it is applied."""
+        if self.by is None:  # nothing shows how it is applied
+            return True
+        return self._has_open_inputs or any(build.by_plugin or item.key in build.unresolved for build in self.builds)
+
+    @cached_property
+    def _has_open_inputs(self) -> bool:
+        """Whether its patches or values have a variable, which whatever applies those may replace."""
+        sources = [source for build in self.builds for _, source in build.supplied]
+        return any(VARIABLE.search(str(item.plain)) for item in (self.by, *sources) if item)
 
     def key(self, item: Object) -> tuple[str, str, str, str]:
         """Return the object's (group, kind, namespace, name).

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from workflows.verify.objects import Object
+from workflows.verify.objects import Key, Object
 from workflows.yamls.located import Node
 from workflows.yamls.reading import plain_value
 
@@ -41,6 +41,9 @@ class Variables:
         """Strings with invalid variable syntax, on which Flux fails."""
         self.unset: dict[str, Node] = {}
         """Variables without a value or a default, and where each is first used."""
+        self.unresolved: set[Key] = set()
+        """The objects in which a variable is left, because only an unreadable source can have its value."""
+        self._has_unresolved = False
         for entry, found in sources:
             if found is None or found.kind != "ConfigMap":
                 self.unknown.append(f"{entry.text('kind')} {entry.text('name')}")
@@ -56,10 +59,13 @@ class Variables:
         if "disabled" in marks or not (self.values or self.unknown):  # Flux skips this without variables
             return item
         before = set(self.guessed)
-        root = item.root.scalars(self._filled)
+        self._has_unresolved = False
+        filled = Object(item.root.scalars(self._filled), item.names)
         if not item.judged:
             self.guessed = before
-        return Object(root, item.names)
+        if self._has_unresolved:
+            self.unresolved.add(filled.key)
+        return filled
 
     def _filled(self, node: Node) -> Node:
         """Substitute the variables in a scalar.
@@ -83,6 +89,7 @@ class Variables:
         if name not in self.values and self.unknown:
             self.guessed.add(name)
             if not default:
+                self._has_unresolved = True
                 return _OPEN + match[0][1:]
         elif name not in self.values and not sign:
             self.unset.setdefault(name, node)

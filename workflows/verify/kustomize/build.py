@@ -6,7 +6,7 @@ from workflows.verify import shell
 from workflows.verify.findings import Finding, Level, finding, verify_what
 from workflows.verify.kustomize.merge import Absent, NoFit
 from workflows.verify.kustomize.transforms import Move
-from workflows.verify.objects import Object
+from workflows.verify.objects import Key, Object
 from workflows.yamls.located import Node, Place
 
 Overlay = dict[str, Node]
@@ -44,6 +44,8 @@ class Build:
     """The values files that a chart is given."""
     unfilled: list[Object] = field(default_factory=list)
     """The objects before Flux substitutes its variables, in the order of `objects`. Empty if there are no variables."""
+    unresolved: set[Key] = field(default_factory=set)
+    """The objects that still have a variable for Flux to substitute."""
     supplied: list[tuple[Node, Object | None]] = field(default_factory=list)
     """Each `substituteFrom` or `valuesFrom` entry, with the object that was taken for it, if any."""
     prints: str = ""

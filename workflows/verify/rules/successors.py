@@ -72,7 +72,7 @@ def _means(tree: Tree) -> Iterator[Means]:
         program = None
         with suppress(talosctl.Unavailable):
             program = _in_time(stack.enter_context(talosctl.session()))
-        yield Means(documents, program, unfinished=True)
+        yield Means(documents, program, unfinished=True, kept=tree.verdicts)
 
 
 def _in_time(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
@@ -230,7 +230,7 @@ class _Reader:
         return run_values(self.tree, applier, namespace, self._cluster_name(applier, item)).get("waive", "").split(",")
 
     def _part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
-        part = Part(item.kind, item.name, spec, certain)
+        part = Part(item.kind, item.name, spec, certain, self.tree.is_substituted(item))
         self._owners[id(part)] = part, item
         self._used.add(id(item))
         return part
