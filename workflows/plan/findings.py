@@ -1,18 +1,21 @@
 """Collect the findings about a git range, and keep those that it causes or needs."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.warnings import warnings
+from workflows.plan.caused import caused, what_it_says
 from workflows.plan.changes import Place
 from workflows.plan.commit import Change
 from workflows.plan.futile import futile
 from workflows.plan.relevance import sorted_out
-from workflows.plan.rolling import Sorted, of_rollouts, what_it_says
+from workflows.plan.rolling import Sorted, of_rollouts
 from workflows.plan.templates import Missing
-from workflows.verify.findings import Finding
-from workflows.verify.judge import OF_A_CHANGE
+from workflows.verify.findings import Finding, Level
+from workflows.verify.judge import OF_A_CHANGE, broken
 from workflows.verify.rules import appliers, groups, pruned, uncovered
+from workflows.verify.tree import Tree
 
 Rolled = Mapping[Place, Sequence[Change]]
 
@@ -28,13 +31,15 @@ def findings(accounting: Accounting, since: str, rolled: Rolled, missing: list[M
     every += [(each.finding, each.is_new or _is_needed(each, rolled)) for each in missing]
     every += [(each, True) for each in futile(after, before, rolled)]
     reported = {("reference", each.finding.place, each.reference.kind) for each in missing}
-    for found, concerns in of_rollouts(after, before, rolled):
+    of_rules = list(of_rollouts(after, rolled))
+    for found, concerns in (*of_rules, *_newly_caused(after, before, [*every, *of_rules])):
         if (found.rule, found.place, found.missing) not in reported:
             every.append((found, concerns))
     explained = {each.place for each, concerns in of_the_tree if concerns and each.rule != "unread"}
     doubts = (each for each in accounting.doubts if each.at not in explained)
     kept = [*warnings(doubts, since), *accounting.findings, *(each for each, concerns in every if concerns)]
-    return kept, len({each for each, _ in every} - set(kept))
+    shown = {(what_it_says(found), found.place) for found in kept}
+    return kept, len({(what_it_says(found), found.place) for found, _ in every} - shown)
 
 
 def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Sorted]:
@@ -44,11 +49,19 @@ def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Sorted]:
     yield from sorted_out(accounting, after, before, rolling)
     touched = {str(each.item) for each in accounting.differences}
     yield from ((each, True) for each in appliers.unlisted(after) if each.object in touched)
+    yield from ((found, found.object in touched) for found in groups.misspelt(after))
     # A cluster that rolls out may be the one that has no gate, because the config file misspells it.
-    for rule, is_needed in ((groups.misspelt, False), (uncovered.misnamed, bool(rolled))):
-        found = list(rule(after))
-        old = {what_it_says(each) for each in rule(before)} if found else set()
-        yield from ((each, is_needed or each.object in touched or what_it_says(each) not in old) for each in found)
+    yield from ((found, bool(rolled) or found.object in touched) for found in uncovered.misnamed(after))
+
+
+def _newly_caused(after: Tree, before: Tree, sorted_so_far: list[Sorted]) -> Iterator[Sorted]:
+    """Yield the new findings that are not shown already."""
+    shown = {(what_it_says(found), found.place) for found, concerns in sorted_so_far if concerns}
+    of_builds = set(broken(after))
+    for found in caused(after, before):
+        if (what_it_says(found), found.place) not in shown:
+            # `sorted_out` has kept each build error that can affect a machine.
+            yield replace(found, level=Level.WARNING) if found in of_builds else found, True
 
 
 def _is_needed(missing: Missing, rolled: Rolled) -> bool:

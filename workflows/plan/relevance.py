@@ -9,7 +9,8 @@ from guards.kube.access import CLUSTER, SIDERO
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.kinds import Role, role_of
-from workflows.plan.rolling import Sorted, what_it_says
+from workflows.plan.caused import what_it_says
+from workflows.plan.rolling import Sorted
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level
 from workflows.verify.inputs import content_of, is_incomplete, named_by

@@ -1,4 +1,4 @@
-"""Apply the rules of `verify` to the clusters that a range rolls out, and keep what the range causes or needs."""
+"""Apply the rules of `verify` to the clusters that a range rolls out, and keep what those rollouts need."""
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -30,9 +30,8 @@ Sorted = tuple[Finding, bool]
 """A finding, and whether it concerns the range."""
 
 
-def of_rollouts(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Sorted]:
-    """Yield each finding about a cluster that rolls out, with whether it concerns this change."""
-    earlier = dict(focused(before, rolled))
+def of_rollouts(after: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Sorted]:
+    """Yield each finding about a cluster that rolls out, with whether the rollout needs it fixed."""
     for place, part in focused(after, rolled):
         names = {change.pool.name for change in rolled[place]}
         idle = _idle(part, names)
@@ -40,16 +39,11 @@ def of_rollouts(after: Tree, before: Tree, rolled: Mapping[Place, Sequence[Chang
             gated(after, *each) for each in part.judged if each[1].is_pool
         )
         for rule in (*RULES, *((health.health,) if any(map(_is_minor, rolled[place])) else ())):
-            found = list(rule(part))
-            if rule is waves.waves and not is_ordered:  # waves are for a run, which the repository does not have
-                is_new = bool(found) and not any(rule(earlier[place]))
-                yield from ((each, is_new) for each in found)
-                continue
-            aside = [each for each in found if each.object in idle and rule is not health.health]
-            old = {what_it_says(each) for each in rule(earlier[place])} if aside else set()
-            for each in found:
-                is_spared = each.rule in OF_A_STRATEGY and name_in(each) not in names
-                yield each, not is_spared and not (each in aside and what_it_says(each) in old)
+            for found in rule(part):
+                is_spared = found.rule in OF_A_STRATEGY and name_in(found) not in names
+                is_idle = found.object in idle and rule is not health.health
+                lacks_a_run = rule is waves.waves and not is_ordered  # waves are for a run
+                yield found, not (is_spared or is_idle or lacks_a_run)
 
 
 def _idle(part: Tree, rolling: Collection[str]) -> set[str]:
@@ -59,11 +53,6 @@ def _idle(part: Tree, rolling: Collection[str]) -> set[str]:
         templates = (each for _, each in references.referred(part, applier, item) if not each.is_a(CLUSTER))
         objects[item.name in rolling].update(map(str, (item, *templates)))
     return objects[False] - objects[True]
-
-
-def what_it_says(found: Finding) -> tuple[str, str, str]:
-    """Return what is equal for the same finding in two commits, even if its line has moved."""
-    return found.rule, found.object, re.sub(r":\d+\b", "", found.text)
 
 
 def name_in(found: Finding) -> str:

@@ -33,7 +33,9 @@ def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tup
         is_same = partial(before.is_same_in, tip) if tip else before.is_same
         earlier = Sources(Without(before, folder, now.exclude), later, is_same)
         remotes = repository.remotes()
-        trees = (load(each, folder, repository.top, remotes, helm) for each in (later, earlier))
+        tree, earlier_tree = (load(each, folder, repository.top, remotes, helm) for each in (later, earlier))
+        if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
+            tree.is_open, tree.in_git = repository.holds_open, repository.holds
 
         def is_unrelated(path: str) -> bool:
             """A range cannot exempt its own changes, so both of its ends must list the path."""
@@ -46,7 +48,7 @@ def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tup
             return {path_of(name): name for name in before.names()}
 
         changed = {path_of(name): name for name in sorted(names)}
-        yield Range(next(trees), next(trees), changed, aliases, is_unrelated, earlier_files)
+        yield Range(tree, earlier_tree, changed, aliases, is_unrelated, earlier_files)
     finally:
         repository.close()
 

@@ -136,8 +136,10 @@ def test_commit_is_infeasible_if_it_rolls_out_several_machine_deployments_or_max
 
 
 @pytest.mark.thorough
-def test_plan_accepts_a_nonzero_max_surge_in_a_pool_that_the_commit_does_not_roll_out(tmp_path: Path) -> None:
-    assert errors(change(tmp_path, newer("storage", text=CLUSTER.replace('"0%"', "1")))) == set()
+def test_plan_accepts_an_old_nonzero_max_surge_in_a_pool_that_the_commit_does_not_roll_out(tmp_path: Path) -> None:
+    surging = CLUSTER.replace('"0%"', "1")
+    committed(written(tmp_path, KUSTOMIZED | {"lab/all.yaml": surging}))
+    assert errors(read(str(written(tmp_path, newer("storage", text=surging))), "HEAD")) == set()
 
 
 @pytest.mark.thorough

@@ -1,4 +1,4 @@
-"""`plan --git` reports only what can affect a Cluster API object, and fits on a screen."""
+"""`plan --git` refuses only what can affect a Cluster API object or is new, and fits on a screen."""
 
 from pathlib import Path
 
@@ -45,7 +45,9 @@ def test_problem_of_another_application_is_one_note_and_no_finding(case: str, tm
 def test_breaking_or_fixing_another_application_replaces_no_machine(reverse: bool, tmp_path: Path) -> None:
     texts = [{"web/kustomization.yaml": f"resources: [{name}]\n"} for name in ("a.yaml", "gone.yaml")]
     plan = of_files(compare(tmp_path, TREE | texts[reverse], texts[not reverse]))
-    assert (plan.exit, plan.unread, plan.insights) == (0, (), ())
+    assert plan.exit == 0
+    assert plan.unread == ()
+    assert rules(plan) == ([] if reverse else [("build", "warning")])
 
 
 @pytest.mark.thorough
@@ -111,7 +113,8 @@ def test_changed_release_that_does_not_parse_is_an_error(tmp_path: Path) -> None
 @pytest.mark.thorough
 def test_in_plain_folders_only_a_file_that_had_a_cluster_must_parse(tmp_path: Path) -> None:
     before = {"lab/all.yaml": CLUSTER, "notes.yaml": "a: 1"}
-    assert rules(of_files(compare(tmp_path / "a", before, {"notes.yaml": "a: ["}))) == [("unread", "warning")]
+    of_notes = rules(of_files(compare(tmp_path / "a", before, {"notes.yaml": "a: ["})))
+    assert of_notes == [("unread", "warning"), ("not-yaml", "warning")]
     assert rules(of_files(compare(tmp_path / "b", before, {"lab/all.yaml": "a: ["}))) == [("not-yaml", "error")]
 
 
