@@ -26,7 +26,8 @@ OF_A_CLUSTER = """\
 
 def moved_by(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
     """Return the objects in these exported files that name another namespace, RolloutPermits first."""
-    permits, others = [], []
+    permits: list[str] = []
+    others: list[str] = []
     for text in texts:
         for item in yaml.safe_load_all(text):
             head = item.get("metadata", {})
