@@ -61,7 +61,8 @@ def test_plan_predicts_no_machine_replacements_for_a_new_or_empty_cluster_class_
     after = empty.replace(*UPGRADE)
     before = topology.TREE | CLASS_SURGING | {"lab.yaml": empty.partition("      - name: two")[0]}
     found = compare(tmp_path, before, {"lab.yaml": after})
-    assert (list(why(found)), errors(found)) == (["lab-control-plane"], set())
+    assert list(why(found)) == ["lab-control-plane"]
+    assert errors(found) == {"max-surge"}, "the new pool has machines, and `verify` refuses its strategy"
 
 
 def test_removing_defer_upgrade_annotation_is_reported_as_a_change_that_cannot_be_evaluated(tmp_path: Path) -> None:
@@ -92,7 +93,8 @@ EMPTY = SURGING.replace("replicas: 4", "replicas: 0")
 @pytest.mark.parametrize(("before", "after"), [(EMPTY, EMPTY), (EMPTY, SURGING), (SURGING, EMPTY)])
 def test_plan_predicts_no_replacements_for_a_pool_with_zero_replicas(before: str, after: str, tmp_path: Path) -> None:
     found = commit(tmp_path, after.replace(*UPGRADE), before)
-    assert (sorted(why(found)), errors(found)) == (["homelab-cp", "homelab-storage"], set())
+    assert sorted(why(found)) == ["homelab-cp", "homelab-storage"]
+    assert errors(found) == ({"max-surge"} if after == SURGING else set()), "`verify` spares only an empty pool"
 
 
 @pytest.mark.parametrize("replicas", ["  replicas: 0\n", ""])
