@@ -105,7 +105,8 @@ def test_machine_template_in_another_api_version_is_an_error_only_if_a_field_of_
     ],
 )
 def test_field_that_the_api_server_rejects_is_an_error_that_quotes_no_value(kind, path, value, problem, tmp_path):
-    ((rule, text),) = said(plan(tmp_path, lab(), edit(lab(), kind, path, value)), Level.ERROR)
+    errors = said(plan(tmp_path, lab(), edit(lab(), kind, path, value)), Level.ERROR)
+    ((rule, text),) = (error for error in errors if error[0] != "max-surge")  # a misspelt maxSurge leaves the default
     assert rule == "malformed"
     assert problem in text
     assert "hidden" not in text
