@@ -149,7 +149,7 @@ class HostKeeper:
             reboots=host.reboots + 1,
             rebooted_at=now,
             boot_time=answer.boot_time,
-            obstacle="",
+            obstacle="it has not acted on an earlier reboot request" if host.reboots else "",
         )
         if not self.session.store(self.session.ledger(with_host(poll, recorded))):
             raise Withheld("the request could not be recorded in the Lease")
