@@ -12,7 +12,7 @@ from guards.core.gate.plan import plan
 from guards.core.model import Machine
 from guards.core.poll import Poll, others
 from guards.core.replacements import Replacement
-from guards.core.run_state import Progress
+from guards.core.run_state import Progress, RunState
 from guards.shared.preconditions import Probe, parse_probes
 
 MOST_HOSTS = 20
@@ -40,6 +40,15 @@ def reads_servers(poll: Poll) -> bool:
 
 def is_any_host_awaited(poll: Poll) -> bool:
     return any(not machine.has_host for machine in living(others(poll.snapshot)))
+
+
+def note_awaited_hosts(poll: Poll) -> RunState:
+    """Note that a Machine waits for a freed host. It has not failed, however long ago the last run left it waiting."""
+    machines = {machine.name for machine in poll.snapshot.machines}
+    is_any_freed = any(host.machine not in machines for host in poll.memory.freed_hosts.values())
+    if is_any_freed and reads_servers(poll) and is_any_host_awaited(poll):
+        return replace(poll.memory, host_awaited_at=poll.snapshot.server_time)
+    return poll.memory
 
 
 def with_departures(poll: Poll) -> Poll:
