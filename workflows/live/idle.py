@@ -5,11 +5,13 @@ from collections.abc import Iterable, Iterator
 from guards.core.explain.overdue import as_stored, closing
 from guards.core.explain.remedies import remedies
 from guards.core.explain.retry_runs import retry_runs
+from guards.core.freed import FreedHost
 from guards.core.gate.commands import DOCTOR
 from guards.core.gate.conditions.checks import checks_of
 from guards.core.gate.conditions.hooks import successor_of
 from guards.core.gate.conditions.records import is_guarded
 from guards.core.gate.plan import plan
+from guards.core.hosts.tracking import is_any_host_awaited, reads_servers
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.rollout.rules.budget import violations
@@ -193,8 +195,21 @@ def _start(now: Situation) -> tuple[Remedy, ...]:
     return (rerun(submit_command(now, next_scope(now.poll)), text),)
 
 
+def _awaited_host(now: Situation, record: Replacement) -> FreedHost | None:
+    """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
+    if not (now.ledger.progress and reads_servers(now.poll) and is_any_host_awaited(now.poll)):
+        return None
+    hosts = now.ledger.progress.freed_hosts.values()
+    return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
+
+
 def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
     poll, what = now.poll, describe(record)
+    if host := _awaited_host(now, record):
+        impact = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
+        return Insight(
+            level=Level.WARNING, rule="freed-host", what=what, impact=impact, remedies=start, details=(what, impact)
+        )
     if now.mode.from_template and not is_guarded(poll, record.pool):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
