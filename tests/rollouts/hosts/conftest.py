@@ -1,0 +1,10 @@
+"""Fixtures for the rollouts on hosts without a BMC."""
+
+import pytest
+
+
+@pytest.fixture
+def quick_hosts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the successor arrive within one restart of a pod, which is both the harder and the cheaper case."""
+    monkeypatch.setattr("guards.simulator.hosts.FIRMWARE", 3)
+    monkeypatch.setattr("guards.simulator.hosts.WIPE", 3)
