@@ -1,5 +1,7 @@
 """What delays the reboot of a freed host, and what does not."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.evidence import NoAnswer
@@ -166,9 +168,14 @@ def test_control_plane_host_is_not_rebooted_if_no_other_machine_answers():
 
 def test_learner_does_not_count_toward_the_majority():
     lab = Scene("cp-1")
-    keep_member(lab)
-    lab.when_released(lambda: etcd_faults.demote(lab, "cp-2"))
+    view = lab.host_client._etcd
+
+    def as_learner(address, machine):
+        return replace(view(address, machine), learner=machine.name == "cp-2")
+
+    lab.host_client._etcd = as_learner
     lab.run(DELAY)
+    assert lab.freed.machine is None
     assert lab.reboot_requests == {}
 
 

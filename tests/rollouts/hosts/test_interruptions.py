@@ -147,7 +147,7 @@ def test_pod_that_is_killed_after_each_request_keeps_the_pause_and_the_limit():
 # Later runs
 
 
-@pytest.mark.parametrize("name", ["w-1", "cp-1"])
+@pytest.mark.parametrize("name", ["w-1", pytest.param("cp-1", marks=pytest.mark.deep)])
 @pytest.mark.parametrize("moment", ["removed", "released", "requested"])
 def test_later_run_continues_from_the_record(moment, name):
     lab = Scene(name)

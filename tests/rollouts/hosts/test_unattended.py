@@ -11,7 +11,7 @@ from guards.talos.ports import BadCredential, NoCredential
 from tests.rollouts.hosts.scenes import PARAMETERS, SOON, Scene
 from tests.support.rollouts.homelab import BY_HAND, SEVEN, Homelab
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("quick_hosts")]
 
 HELD = 150
 """Seconds for which a test watches a hold. An unheld machine goes within ten."""
@@ -45,7 +45,7 @@ def test_host_is_rebooted_soon_after_its_release_and_reboot_mode_is_ignored():
 
 
 def test_second_commit_reboots_the_second_installation_of_the_same_host():
-    lab = Homelab("w", workers={"w": 1})
+    lab = Homelab("w", control_planes=1, workers={"w": 1})
     lab.run(**PARAMETERS).succeeded()
     second = lab.host("w-1").installation
     lab.commit("w")
@@ -159,7 +159,7 @@ def test_template_with_server_ref_holds_the_permit_although_a_spare_exists(bmc):
 
 @pytest.mark.parametrize("wiped", [False, True], ids=["not wiped", "wiped"])
 def test_host_freed_by_a_scale_down_is_a_spare_only_once_it_is_wiped(wiped):
-    lab = Homelab(workers={"w": 2})
+    lab = Homelab(control_planes=1, workers={"w": 2})
     lab.change("w", replicas=1)
     lab.advance(30)
     (gone,), (staying,) = lab.removed, lab.machines(lab.pool("w"))
@@ -169,7 +169,8 @@ def test_host_freed_by_a_scale_down_is_a_spare_only_once_it_is_wiped(wiped):
     lab.commit("w")
     lab.advance(100)
 
-    lab.run(HELD, **PARAMETERS)
+    run = lab.run(HELD, until=lambda: staying.name in lab.removed, **PARAMETERS)
 
     assert (staying.name in lab.removed) is wiped
+    assert lab.host(gone).uuid not in run.logged("host-power")
     assert lab.reboot_requests == {}

@@ -20,7 +20,7 @@ REINSTALLED = FIRMWARE + WIPE + 30
 # Too early
 
 
-@pytest.mark.parametrize("stage", ["drain", "shutdown", "finalize"])
+@pytest.mark.parametrize("stage", [pytest.param("drain", marks=pytest.mark.deep), "shutdown", "finalize"])
 def test_host_is_not_rebooted_while_its_machine_exists(stage):
     lab = Scene()
     lab.plan("w-1", **{stage: RESEND + 30})
@@ -39,7 +39,18 @@ def keep_binding(lab: Scene) -> None:
     ]
 
 
+def delete_server(lab: Scene) -> None:
+    def read_as_deleted(read):
+        return lambda item: read(item | {"metadata": item["metadata"] | {"deletionTimestamp": "2026-01-05T00:00:00Z"}})
+
+    listed = lab.list
+    lab.list = lambda kind, namespace, labels, read: listed(
+        kind, namespace, labels, read_as_deleted(read) if kind.name == "Server" else read
+    )
+
+
 NOT_FREE = {
+    "being deleted": delete_server,
     "not accepted": lambda lab: setattr(lab.freed, "accepted", False),
     "in use": lambda lab: setattr(lab.freed, "in_use", True),
     "being wiped": lambda lab: setattr(lab.freed, "wiping", True),
@@ -50,7 +61,7 @@ NOT_FREE = {
 }
 
 
-@pytest.mark.parametrize("moment", [Scene.when_released, Scene.when_recorded])
+@pytest.mark.parametrize("moment", [pytest.param(Scene.when_released, marks=pytest.mark.deep), Scene.when_recorded])
 @pytest.mark.parametrize("state", NOT_FREE)
 def test_server_that_is_not_free_is_not_rebooted_although_its_old_installation_answers(state, moment):
     lab, changed = Scene(), []
@@ -72,6 +83,14 @@ def test_request_that_was_withheld_after_its_record_is_sent_once_the_server_is_f
     lab.when_released(lab.server_references.clear, delay=60)
     lab.run().succeeded()
     assert lab.reboot_requests == {"w-1": 1}
+
+
+def test_server_that_is_not_free_uses_up_no_request():
+    lab = Scene()
+    lab.when_released(lambda: lab.server_references.update(stranger=lab.freed.uuid))
+    lab.when_released(lab.server_references.clear, delay=30)
+    lab.run(until=lambda: lab.freed.requests)
+    assert lab.requested_at[0] - lab.released_at < 30 + SOON
 
 
 def test_server_that_is_bound_without_a_wipe_is_not_rebooted():
@@ -168,6 +187,16 @@ def test_scale_down_in_the_same_commit_as_an_upgrade_reboots_only_the_host_of_th
     lab.run(**PARAMETERS).succeeded()
     assert len(lab.removed) == 2
     assert lab.reboot_requests == {lab.removed[1]: 1}
+
+
+def test_permitted_removal_that_a_commit_turns_into_a_scale_down_reboots_no_host():
+    lab = Scene()
+    lab.plan("w-1", drain=20)
+    lab.check_fails_after_a_removal()  # keeps the record open
+    lab.on_removal("w-1", lab.after, 5, lab.change, "w", replicas=0)
+    lab.run(WATCHED)
+    assert lab.freed.machine is None
+    assert lab.reboot_requests == {}
 
 
 @pytest.mark.parametrize("remove", [faults.delete, Scene.override], ids=["deleted", "override"])
