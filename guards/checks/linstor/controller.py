@@ -78,6 +78,8 @@ class _Volume(_Row):
 
 class _Connection(_Row):
     connected: bool = False
+    message: str = ""
+    """DRBD's connection state. It is only compared, and never printed."""
 
 
 class ResourceRow(_Row):

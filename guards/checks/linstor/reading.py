@@ -41,6 +41,13 @@ class _PersistentVolume:
     evacuation_action: str | None
 
 
+@dataclass(frozen=True, slots=True)
+class _KubernetesNode:
+    ready: bool
+    down_since: datetime | None
+    created_at: datetime | None
+
+
 def read_state(client: Client, namespace: str) -> State:
     """Raises KubeError."""
     # Each object is read before those that it refers to, so that a new volume is either absent or complete.
@@ -54,8 +61,8 @@ def read_state(client: Client, namespace: str) -> State:
     node_rows = controller.get(client, namespace, "nodes", _NODES)
     if not node_rows:  # LINSTOR answers a request that it denies with an empty list
         raise Unreachable(f"LINSTOR in {namespace} lists no node: it is not set up, or denies access")
-    readiness = dict(client.list(_NODE, "", "", _readiness))
-    nodes = {row.name: _node(row, pools, satellites.get(row.name), readiness.get(row.name)) for row in node_rows}
+    known = dict(client.list(_NODE, "", "", _kubernetes_node))
+    nodes = {row.name: _node(row, pools, satellites.get(row.name), known.get(row.name)) for row in node_rows}
 
     rows_of: dict[str, list[ResourceRow]] = defaultdict(list)
     defined = {definition.name for definition in definitions}
@@ -117,22 +124,20 @@ def _satellite(item: Object) -> tuple[str, Satellite]:
     )
 
 
-def _readiness(item: Object) -> tuple[str, tuple[bool, datetime | None]]:
-    """Return a Node's name, whether it is Ready, and since when it is not."""
-    name = required(item, "metadata", "name")
+def _kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
+    ready, down_since = False, None
     for condition in items(item, "status", "conditions"):
         if text(condition, "type") != "Ready":
             continue
         if text(condition, "status") == "True":
-            return name, (not is_deleting(item), None)
-        return name, (False, instant(condition, "lastTransitionTime"))
-    return name, (False, None)
+            ready = not is_deleting(item)
+        else:
+            down_since = instant(condition, "lastTransitionTime")
+    created_at = instant(item, "metadata", "creationTimestamp")
+    return required(item, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
 
 
-def _node(
-    row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, readiness: tuple[bool, datetime | None] | None
-) -> Node:
-    ready, down_since = readiness or (False, None)
+def _node(row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, known: _KubernetesNode | None) -> Node:
     with_disks = [pool for pool in pools if pool.node_name == row.name and pool.provider_kind != "DISKLESS"]
     return Node(
         name=row.name,
@@ -140,9 +145,10 @@ def _node(
         takes_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
         pools={pool.storage_pool_name: _pool(pool) for pool in with_disks},
         satellite=satellite,
-        in_kubernetes=readiness is not None,
-        ready=ready,
-        down_since=down_since,
+        in_kubernetes=known is not None,
+        ready=known is not None and known.ready,
+        down_since=known.down_since if known else None,
+        registered_at=known.created_at if known else None,
     )
 
 
@@ -159,7 +165,9 @@ def _replica(row: ResourceRow, siblings: list[ResourceRow], node: Node, by_host_
     for sibling in siblings:
         states |= {volume.volume_number: "" for volume in sibling.volumes}
     states |= {volume.volume_number: volume.disk_state or "" for volume in row.volumes}
-    connected = [host.lower() for host, connection in (row.connections or {}).items() if connection.connected]
+    connections = row.connections or {}
+    connected = [host.lower() for host, connection in connections.items() if connection.connected]
+    refused = [host.lower() for host, connection in connections.items() if connection.message == "StandAlone"]
     created = max(row.create_timestamp or 0, 0) // 1000
     return Replica(
         node=node,
@@ -172,6 +180,7 @@ def _replica(row: ResourceRow, siblings: list[ResourceRow], node: Node, by_host_
         pools=frozenset(volume.storage_pool_name for volume in row.volumes),
         allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
         peers=frozenset(by_host_name[host] for host in connected if host in by_host_name),
+        refused_peers=frozenset(by_host_name[host] for host in refused if host in by_host_name),
         # Until a replica is complete, its timestamp is a placeholder of one second.
         created_at=datetime.fromtimestamp(created, UTC) if created > 1 else None,
     )

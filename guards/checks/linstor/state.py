@@ -48,6 +48,8 @@ class Node:
     ready: bool
     down_since: datetime | None
     """When the Kubernetes Node ceased to be Ready, if that is known."""
+    registered_at: datetime | None
+    """When the Kubernetes Node was created."""
 
     @property
     def is_live(self) -> bool:
@@ -73,6 +75,8 @@ class Replica:
     allocated_kib: int
     peers: frozenset[str]
     """The nodes to which it reports a connection."""
+    refused_peers: frozenset[str]
+    """The nodes to which it no longer tries to connect (StandAlone), as after a split brain."""
     created_at: datetime | None
 
     def is_connected_to(self, other: "Replica") -> bool:

@@ -55,8 +55,10 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
     if copy.is_connected_to(replica):
         return True
     has_no_data = bool(replica.disk_states) and replica.disk_states <= _NO_USABLE_DATA
-    if replica.node.ready and replica.active and not has_no_data:
+    if (replica.node.ready or replica.node.online) and replica.active and not has_no_data:
         return False  # it may be taking writes that the copy lacks
+    if replica.node.name in copy.refused_peers and not has_no_data:
+        return False  # after a split brain, each side has writes of its own
     # Nothing can connect to a dead machine, and its repair must be possible.
     for peer in volume.replicas:
         is_third = peer is not copy and peer is not replica
@@ -64,8 +66,11 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
             return False
     if has_no_data or not any(copy.node.pools[name].skips_first_sync for name in copy.pools):
         return True
-    down_since = replica.node.down_since
-    return bool(down_since and copy.created_at and copy.created_at + TIME_TO_CONNECT <= down_since)
+    down_since, registered_at = replica.node.down_since, copy.node.registered_at
+    if not (down_since and copy.created_at and registered_at):
+        return False
+    # A replica that is recreated on a wiped Node of the same name keeps its timestamp.
+    return max(copy.created_at, registered_at) + TIME_TO_CONNECT <= down_since
 
 
 def _hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:

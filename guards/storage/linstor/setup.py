@@ -1,5 +1,6 @@
 """The settings under which a machine's copies would never be rebuilt, or its deletion would never end. No I/O."""
 
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
@@ -20,12 +21,13 @@ _CONFIGURATION = "the LinstorSatelliteConfiguration"
 def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
     for node in state.nodes.values():
         yield from _of_node(node, disks)
+    moved: dict[str, Counter[tuple[str, str]]] = defaultdict(Counter)  # by the node that is evacuated
     for volume in state.volumes:
         for replica in volume.disks:
             if _policy(replica.node) == "Delete":
                 yield from _not_rebuilt(state, volume, replica)
             if _policy(replica.node) == "Evacuate":
-                yield from _not_evacuated(state, volume, replica)
+                yield from _not_evacuated(state, volume, replica, moved[replica.node.name])
 
 
 def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
@@ -115,8 +117,13 @@ def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[Las
         yield _setup(replica.node, volume.name, text, fix, safe(f"wait until balancing has trimmed {volume}"))
 
 
-def _not_evacuated(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
-    """Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move."""
+def _not_evacuated(
+    state: State, volume: Volume, replica: Replica, moved: Counter[tuple[str, str]]
+) -> Iterator[LastCopy]:
+    """Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move.
+
+    `moved` has the KiB that the node's other replicas take on each node and pool. This replica is added to it.
+    """
     never_ends = f"so the deletion of {replica.node.name} would never end"
     if not volume.replicated:
         text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
@@ -124,21 +131,26 @@ def _not_evacuated(state: State, volume: Volume, replica: Replica) -> Iterator[L
         return
     if len([copy for copy in volume.copies if copy is not replica]) >= volume.wanted:  # it needs no replacement
         return
-    if not any(_can_take(node, volume, replica) for node in state.nodes.values()):
+    room = _room_for(state, volume, moved)
+    target = max(room, key=room.__getitem__, default=None)
+    if target and room[target] >= replica.allocated_kib:
+        moved[target] += replica.allocated_kib
+    else:
         text = f"no other Node can take a replica of {volume}, {never_ends}"
         more = safe(f"add a Node with room for {volume}")
         yield _setup(replica.node, volume.name, text, more, safe(f"set deletionPolicy: Delete in {_CONFIGURATION}"))
 
 
-def _can_take(node: Node, volume: Volume, replica: Replica) -> bool:
-    """Placement constraints such as `replicasOnDifferent` are not evaluated."""
-    if not node.is_live or not node.takes_replicas or any(disk.node is node for disk in volume.disks):
-        return False
-    for pool in node.pools.values():
-        is_allowed = not volume.allowed_pools or pool.name in volume.allowed_pools
-        if is_allowed and pool.usable and pool.free_kib >= replica.allocated_kib:
-            return True
-    return False
+def _room_for(state: State, volume: Volume, moved: Counter[tuple[str, str]]) -> dict[tuple[str, str], int]:
+    """Return the free KiB of each node and pool that may take the volume. `replicasOnDifferent` is not evaluated."""
+    room = {}
+    for node in state.nodes.values():
+        if not node.is_live or not node.takes_replicas or any(disk.node is node for disk in volume.disks):
+            continue
+        for pool in node.pools.values():
+            if pool.usable and (not volume.allowed_pools or pool.name in volume.allowed_pools):
+                room[node.name, pool.name] = pool.free_kib - moved[node.name, pool.name]
+    return room
 
 
 def _may_skip_a_sync(volume: Volume) -> bool:

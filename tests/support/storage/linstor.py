@@ -46,6 +46,7 @@ class Node:
     in_kubernetes: bool = True
     down_since: str = ""
     """When its Kubernetes Node ceased to be Ready. Empty while it is."""
+    registered: str = "2020-01-01T00:00:00Z"
     flags: list[str] = field(default_factory=list)
     props: dict[str, str] = field(default_factory=dict)
 
@@ -313,7 +314,7 @@ class Linstor:
         for name, node in self.nodes.items():
             ready = {"type": "Ready", "status": "Unknown" if node.down_since else "True"}
             ready["lastTransitionTime"] = node.down_since or "2020-01-01T00:00:00Z"
-            metadata = {"name": name, "creationTimestamp": "2020-01-01T00:00:00Z"}
+            metadata = {"name": name, "creationTimestamp": node.registered}
             head = {"apiVersion": "v1", "kind": "Node", "metadata": metadata}
             objects += [head | {"status": {"conditions": [ready]}}] if node.in_kubernetes else []
         return objects

@@ -255,3 +255,34 @@ def test_warnings_follow_the_settings(linstor, db, client):
     assert warned() == {"snapshots"}
     configure(linstor, "Retain", "FILE_THIN")
     assert warned() == {"snapshots", "node-names"}
+
+
+@pytest.mark.parametrize("online", [True, False])
+def test_split_brain_holds_a_node_that_is_not_ready(linstor, db, held, online):
+    db.replicas["a"].connections["b"] = db.replicas["b"].connections["a"] = "StandAlone"
+    linstor.nodes["a"].down_since, linstor.nodes["a"].online = FAILED_AT, online
+    assert "a apps/db" in held()
+
+
+def test_node_that_is_not_ready_may_take_writes_while_its_satellite_is_online(linstor, db, held):
+    db.replicas["a"].connections["b"] = db.replicas["b"].connections["a"] = "Connecting"
+    linstor.nodes["a"].down_since = FAILED_AT
+    assert "a apps/db" in held()
+
+
+@pytest.mark.parametrize(("registered", "is_held"), [("2026-06-01T00:10:00Z", True), ("2026-05-01T00:00:00Z", False)])
+def test_thin_replica_on_a_node_that_is_newer_than_the_failure_may_be_empty(linstor, held, registered, is_held):
+    configure(linstor, "Retain", "FILE_THIN")
+    linstor.fail("a", FAILED_AT)
+    linstor.nodes["b"].registered = registered
+    assert ("a apps/db" in held()) is is_held
+
+
+@pytest.mark.parametrize(("free", "expected"), [(GIB, {"a apps/third", "b apps/third"}), (2 * GIB, set())])
+def test_evacuation_needs_room_for_all_replicas_of_the_node_together(linstor, held, free, expected):
+    configure(linstor, "Evacuate")
+    linstor.volume("second", "a", "b")
+    linstor.volume("third", "a", "b")
+    linstor.nodes["c"].pools["data"].free = GIB
+    linstor.nodes["d"].pools["data"].free = free
+    assert held("storage-setup") == expected
