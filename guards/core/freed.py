@@ -38,6 +38,10 @@ class FreedHost:
     """When the host reached this stage."""
     installation: str = ""
     """The ID of the installation that answered before the permit. Empty if none did, and then no run reboots it."""
+    down_before: tuple[str, ...] = ()
+    """The other Machines that were down when the checks allowed this one to go."""
+    permitted: bool | None = None
+    """Whether its Machine has left with a permit. None until it has begun to leave."""
     reboots: int = 0
     rebooted_at: datetime | None = None
     """When the latest reboot request was recorded."""

@@ -92,7 +92,8 @@ class HostKeeper:
             if reboots.has_booted_again(host, answer):
                 returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
                 return with_host(poll, returned)
-            _withhold_for(reboots.why_no_more(host))
+            _withhold_for(reboots.why_no_more(host) or reboots.why_by_hand(poll, host))
+            _withhold_for(reboots.why_data_needs_it(poll, host))
             return self._reboot(poll, host, talos, answer)
         except (Withheld, TalosError, KubeError, Lost) as error:
             obstacle = printable(str(error), 400)

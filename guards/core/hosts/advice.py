@@ -5,10 +5,9 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.freed import FreedHost, HostStage
-from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand
-from guards.core.hosts.tracking import is_any_host_awaited, left_hosts, replacement_of
+from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand, why_data_needs_it
+from guards.core.hosts.tracking import is_any_host_awaited, is_needed, left_hosts
 from guards.core.poll import Poll, age
-from guards.core.replacements import Cause
 from guards.core.verdict import Finding, Wait
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
@@ -18,25 +17,34 @@ SERVER = "server.metal.sidero.dev"
 
 
 def host_waits(poll: Poll) -> list[Wait]:
-    """Return an urgent wait for each host that needs an operator, as long as a Machine waits for a host."""
-    if not is_any_host_awaited(poll):
-        return []
+    """Return an urgent wait for each host that needs an operator, as long as a Machine waits for it."""
     waits = []
     for host in left_hosts(poll):
-        if problem := _problem(poll, host):
-            key = f"{host.server} {host.machine} {host.stage}"
+        if _is_awaited(poll, host) and (problem := _problem(poll, host)):
             remedies = _remedies(poll, host)
-            waits.append(Wait("freed-host", f"{host} {problem}", key=key, remedies=remedies, urgent=True))
+            waits.append(Wait("freed-host", f"{host} {problem}", key=_key(host), remedies=remedies, urgent=True))
     return waits
 
 
 def spare_host_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a note for each host that needs an operator although no Machine waits for it, as after a scale-down."""
-    if is_any_host_awaited(poll):
-        return
     for host in left_hosts(poll):
-        if problem := _problem(poll, host):
-            yield Finding("freed-host", f"{host} {problem}", remedies=_remedies(poll, host))
+        if not _is_awaited(poll, host) and (problem := _problem(poll, host)):
+            yield Finding("freed-host", f"{host} {problem}", remedies=_remedies(poll, host), key=_key(host))
+
+
+def returned_spare_hosts(poll: Poll) -> list[Finding]:
+    """Return those notes that must page all the same. An old installation brings back its Node and etcd member."""
+    returned = {_key(host) for host in left_hosts(poll) if host.stage is HostStage.RETURNED}
+    return [finding for finding in spare_host_findings(poll) if finding.key in returned]
+
+
+def _is_awaited(poll: Poll, host: FreedHost) -> bool:
+    return is_needed(poll, host) and is_any_host_awaited(poll)
+
+
+def _key(host: FreedHost) -> str:
+    return f"{host.server} {host.machine} {host.stage}"
 
 
 def host_remedies(poll: Poll) -> list[Remedy]:
@@ -90,15 +98,14 @@ def _remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
 
 def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
     """Return how to reboot the host by hand. Only a permitted removal has passed the checks of the host's data."""
-    record = replacement_of(poll, host)
-    was_permitted = record is not None and record.cause is Cause.PERMIT
-    conditions = [] if was_permitted else [f"the data of {host.machine} exists elsewhere"]
+    is_expendable = host.permitted and not why_data_needs_it(poll, host)
+    conditions = [] if is_expendable else [f"the data of {host.machine} exists elsewhere"]
     if host.stage is HostStage.LEFT:
         conditions.append("its Server has no BMC and is not in use")
     text = f"reset or reboot {host}, which lets Sidero erase all its disks"
     if conditions:
         text = f"if {' and '.join(conditions)}, {text}"
-    return Remedy(text, _reboot_command(host), Risk.NOTHING if was_permitted else Risk.DATA, first)
+    return Remedy(text, _reboot_command(host), Risk.NOTHING if is_expendable else Risk.DATA, first)
 
 
 def _reboot_command(host: FreedHost) -> str:

@@ -6,10 +6,10 @@ from datetime import timedelta
 from guards.core.evidence import EtcdView, Round, Target, Unanswered
 from guards.core.freed import FreedHost, HostStage, ServerState
 from guards.core.gate.machines.order import living
-from guards.core.hosts.tracking import left_hosts, replacement_of
+from guards.core.hosts.tracking import is_needed, left_hosts, machines_that_are_down
 from guards.core.model import ClusterFacts
 from guards.core.poll import Poll, age
-from guards.core.replacements import Cause
+from guards.core.wording import few
 from guards.parameters import Scope
 from guards.shared.values import Installation
 
@@ -22,10 +22,9 @@ def why_by_hand(poll: Poll, host: FreedHost) -> str:
     """Return why no run reboots this host, or "" if one does."""
     if not poll.parameters.reboot_freed:
         return "hosts.rebootFreed is not set"
-    record = replacement_of(poll, host)
-    if record is None or record.scale_down:
+    if not is_needed(poll, host):
         return f"no new Machine is to replace {host.machine}"
-    if record.cause is not Cause.PERMIT:
+    if not host.permitted:
         return f"{host.machine} left without a permit"
     if not host.installation:
         return "no run identified it before the permit"
@@ -38,9 +37,10 @@ def due_hosts(poll: Poll) -> list[FreedHost]:
     """Return the hosts to contact now: for a first reboot, or to see what has come of the last one."""
     due = []
     for host in left_hosts(poll):
-        if host.stage not in (HostStage.RELEASED, HostStage.REBOOTED) or why_by_hand(poll, host):
-            continue
-        if host.rebooted_at is None or age(host.rebooted_at, poll) >= RESEND_AFTER:
+        needs_request = host.stage is HostStage.RELEASED and not why_by_hand(poll, host)
+        # Even if a spare host has ended the replacement, the old installation must not return unnoticed.
+        needs_look = host.stage is HostStage.REBOOTED and age(host.rebooted_at or host.since, poll) >= RESEND_AFTER
+        if needs_request or needs_look:
             due.append(host)
     return due
 
@@ -69,6 +69,12 @@ def has_booted_again(host: FreedHost, answer: Installation) -> bool:
 
 def why_no_more(host: FreedHost) -> str:
     return f"it has not acted on {MOST_REBOOTS} reboot requests" if host.reboots >= MOST_REBOOTS else ""
+
+
+def why_data_needs_it(poll: Poll, host: FreedHost) -> str:
+    """Return why the host's disks may have become a last copy since its permit, or "" if nothing points to that."""
+    failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
+    return f"{few(failed)} has failed since the permit, so its disks may hold the last copy" if failed else ""
 
 
 def why_not_released(server: ServerState | None) -> str:

@@ -4,14 +4,16 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage, ServerState
-from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.accounting import expected_to_go
+from guards.core.gate.conditions.records import open_replacements, pool_of
+from guards.core.gate.machines.accounting import REVOCATION_GRACE, expected_to_go, gate_of, is_for, usable_by
+from guards.core.gate.machines.attribution import has_permit
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.plan import plan
-from guards.core.model import Machine
+from guards.core.model import Machine, Ready
+from guards.core.permits import MACHINE
 from guards.core.poll import Poll, others
-from guards.core.replacements import Replacement
+from guards.core.replacements import Cause, Replacement
 from guards.core.run_state import Progress, RunState
 from guards.shared.preconditions import Probe, parse_probes
 
@@ -31,6 +33,12 @@ def replacement_of(poll: Poll, host: FreedHost) -> Replacement | None:
         if record.departed_at and host.machine in (record.departed, record.name):
             return record
     return None
+
+
+def is_needed(poll: Poll, host: FreedHost) -> bool:
+    """Return whether a new Machine is to take the place of the one that has left this host."""
+    record = replacement_of(poll, host)
+    return record is not None and not record.scale_down
 
 
 def reads_servers(poll: Poll) -> bool:
@@ -62,7 +70,12 @@ def with_departures(poll: Poll) -> Poll:
     if not hosts:
         return poll
 
-    machines = {machine.name for machine in poll.snapshot.machines}
+    machines = {machine.name: machine for machine in poll.snapshot.machines}
+    for host in list(hosts.values()):
+        owner = machines.get(host.machine)
+        if host.permitted is None and (owner is None or is_departing(owner)):
+            hosts[host.server] = replace(host, permitted=_left_with_a_permit(poll, host, owner))
+
     occupied = {machine.server for machine in poll.snapshot.machines}
     for host in list(hosts.values()):
         if host.machine in machines:
@@ -78,6 +91,47 @@ def with_departures(poll: Poll) -> Poll:
     for host in left[:-MOST_HOSTS]:
         del hosts[host.server]
     return poll.remembering(freed_hosts=hosts)
+
+
+def _left_with_a_permit(poll: Poll, host: FreedHost, machine: Machine | None) -> bool:
+    """Decide that when the departure is first seen. `machine` is None if it is gone by then.
+
+    The cause in the replacement's record is not enough. It outlasts a revoked permit, and the removal of a successor
+    reuses the record.
+    """
+    record = replacement_of(poll, host)
+    if record is None:
+        return False
+    if machine is None:
+        had_permit = record.name == host.machine and record.cause is Cause.PERMIT
+    else:
+        had_permit = has_permit(poll, machine)
+    return had_permit and not _left_after_revocation(poll, host, record, machine)
+
+
+def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, machine: Machine | None) -> bool:
+    """Return whether the Machine may have left when its permit was no longer usable."""
+    snapshot = poll.snapshot
+    left_at = (machine and machine.deleting_since) or snapshot.server_time
+    pool = pool_of(poll, record)
+    lapsed = []
+    for permit in gate_of(snapshot).permits:
+        had_ended = permit.revoked_at is not None and left_at - permit.revoked_at >= REVOCATION_GRACE
+        if (permit.kind, permit.name) == (MACHINE, host.machine):
+            lapsed.append(had_ended)
+        elif pool and any(is_for(permit, machine_set) for machine_set in pool.sets):
+            lapsed.append(had_ended and usable_by(permit, snapshot) is not None)
+    return bool(lapsed) and all(lapsed)
+
+
+def machines_that_are_down(poll: Poll) -> list[str]:
+    """Return the Machines that may hold data and whose Node is not known to be Ready, apart from those that leave."""
+    down = []
+    for machine in others(poll.snapshot):
+        has_served = bool(machine.node) and not machine.node_never_ready
+        if has_served and machine.node_ready is not Ready.TRUE and not is_departing(machine):
+            down.append(machine.name)
+    return down
 
 
 def with_next_hosts(poll: Poll) -> Poll:
@@ -96,7 +150,7 @@ def with_next_hosts(poll: Poll) -> Poll:
         if answer := poll.snapshot.probed.installations.get(machine.name):
             addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
             host = replace(host, installation=answer.id, addresses=addresses)
-        hosts[machine.server] = host
+        hosts[machine.server] = replace(host, down_before=tuple(machines_that_are_down(poll)))
     return poll.remembering(freed_hosts=hosts)
 
 

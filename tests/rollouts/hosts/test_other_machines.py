@@ -1,0 +1,63 @@
+"""What other machines and spare hosts change about a freed host."""
+
+import pytest
+
+from guards.simulator import faults
+from tests.rollouts.hosts.scenes import PARAMETERS, RESEND, SOON, Scene
+from tests.support.rollouts.homelab import BY_HAND, Homelab
+
+pytestmark = pytest.mark.thorough
+
+CONDITION = "exists elsewhere"
+
+
+def peer_fails_during_the_drain() -> Scene:
+    lab = Scene(control_planes=3)
+    lab.plan("w-1", drain=60)
+    lab.on_removal("w-1", lab.after, 10, faults.not_ready, lab, "cp-2")
+    return lab
+
+
+def test_host_is_not_rebooted_while_a_machine_that_failed_after_the_permit_is_down():
+    lab = peer_fails_during_the_drain()
+    lab.run(until=lambda: lab.seconds > lab.released_at + RESEND + SOON)
+    assert lab.reboot_requests == {}
+    (page,) = lab.pages
+    assert "cp-2" in page.text
+    assert CONDITION in page.text
+
+
+def test_operator_is_warned_of_the_data_if_a_machine_has_failed_after_the_permit():
+    lab = peer_fails_during_the_drain()
+    lab.run(until=lambda: lab.pages, **BY_HAND)
+    assert CONDITION in lab.pages[0].text
+
+
+def test_successor_that_is_deleted_by_hand_does_not_inherit_the_permit_of_its_predecessor():
+    lab = Scene()
+    lab.check(lambda: not lab.removed)
+    lab.on_ready("w-2", lab.after, 60, faults.delete, lab, "w-2")
+    lab.run(until=lambda: lab.pages)
+    assert "left without a permit" in lab.pages[0].text
+    assert CONDITION in lab.pages[0].text
+    assert lab.reboot_requests == {"w-1": 1}
+
+
+def test_return_of_an_old_installation_pages_although_a_spare_host_took_its_place():
+    lab = Homelab("cp", workers={})
+    lab.sidero.add("cp")
+    lab.host("cp-1").disk_first = True
+    lab.run(900, until=lambda: lab.urgent, **PARAMETERS)
+    (page,) = lab.urgent
+    assert lab.host("cp-1").uuid in page.text
+    assert "old installation again" in page.text
+
+
+def test_host_of_a_scale_down_is_not_blamed_while_a_successor_waits_for_its_own():
+    lab = Homelab("w", control_planes=1, workers={"w": 1, "s": 2})
+    lab.on_ready("w-2", lab.change, "s", replicas=1)
+    lab.run(900, **PARAMETERS)
+    lab.commit("w")
+    lab.advance(3)
+    lab.run(900, **PARAMETERS).succeeded()
+    assert lab.urgent == []
