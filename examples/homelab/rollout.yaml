@@ -1,4 +1,3 @@
-# yaml-language-server: $schema=../../rollout.schema.json
 # Seven desktop PCs without a BMC under Sidero Metal, with LINSTOR on the workers. See README.md.
 
 image:                           # replace it with your own: docs/install.md

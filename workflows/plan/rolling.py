@@ -11,7 +11,7 @@ from workflows.plan.enforced import values_at
 from workflows.plan.focus import focused
 from workflows.verify.findings import Finding
 from workflows.verify.judge import Rule
-from workflows.verify.rules import appliers, health, health_checks, pools, references, successors, waves
+from workflows.verify.rules import appliers, health, health_checks, hosts, pools, references, successors, waves
 from workflows.verify.rules.parallel import gated
 from workflows.verify.tree import Tree
 
@@ -21,6 +21,7 @@ RULES: tuple[Rule, ...] = (
     waves.waves,
     health_checks.health_checks,
     references.references,
+    hosts.server_reference,
     successors.rules,
 )
 OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable", "control-plane-size")

@@ -61,6 +61,7 @@ OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     health_checks.health_checks,
     successors.rules,
     references.references,
+    hosts.server_reference,
     argo.lock,
     argo.md_upsert,
     secrets.build,
@@ -85,7 +86,6 @@ OF_A_CHANGE = (
     teardown.teardown,
     hosts.hosts,
     hosts.node_reuse,
-    hosts.server_reference,
     successors.steps,
 )
 NOBODY = "; nothing in this tree applies it"

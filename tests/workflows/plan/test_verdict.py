@@ -147,6 +147,7 @@ def test_rollout_onto_a_named_server_gets_a_warning_about_its_wipe(field, expect
             item["spec"]["template"]["spec"]["version"] = "v1.35.0"
     commits = of_files(commit(tmp_path, before, yaml.safe_dump_all(objects)))
     assert levels(commits, "reference") == expected
+    assert [str(finding.level) for finding in report(tmp_path).findings if finding.rule == "reference"] == expected
 
 
 def test_old_fault_counts_only_for_the_pool_that_has_it(tmp_path: Path) -> None:

@@ -152,21 +152,17 @@ def _reuses_nodes(item: Object) -> bool:
     return item.kind == "Metal3MachineTemplate" and item.root.text("spec", "nodeReuse") == "True"
 
 
-def server_reference(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    """Yield a warning for each pool that is replaced with a template that names its Server.
+def server_reference(tree: Tree) -> Iterator[Finding]:
+    """Yield a warning for each template of Sidero that names its Server.
 
-    The tree does not show whether that Server is clean. If it is the one that the pool frees, it is not.
+    The tree does not show whether that Server is clean. If it is the one that a rollout frees, it is not.
     """
-    for pool in both(tree, before):
-        if not pool.paths(Effect.REPLACES, Effect.MAY_REPLACE):
-            continue
-        for _, template in referred(tree, *pool.now):
-            server = template.root.text(*TEMPLATE, "serverRef", "name")
-            if template.kind == "MetalMachineTemplate" and server:
-                text = (
-                    f"names Server {server} in serverRef, so Sidero binds it to the next machine of {pool.now[1].name} "
-                    "without a wipe, and Talos keeps its old configuration. Use a serverClassRef, with a ServerClass "
-                    "that selects only this Server"
-                )
-                place = template.place(*TEMPLATE, "serverRef")
-                yield warning("reference", template, place, text, next=diff(since, pool.now[1].place()))
+    for _, template in tree.judged:
+        server = template.root.text(*TEMPLATE, "serverRef", "name")
+        if template.kind == "MetalMachineTemplate" and server:
+            text = (
+                f"names Server {server} in serverRef, so Sidero would bind it to a successor without a wipe, and "
+                "preconditions.hosts holds such a rollout. With the next upgrade, change to a template of a new name "
+                "whose serverClassRef selects only this Server (docs/hosts.md#templates-with-serverref)"
+            )
+            yield warning("reference", template, template.place(*TEMPLATE, "serverRef"), text)
