@@ -233,7 +233,7 @@ CHECKS = (
         gate.if_enforced(scheduling.self_managed),
         is_prerequisite=True,
     ),
-    Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", installed.image),
+    Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", installed.image, settles=True),
     Check(
         "trigger",
         "EventBus, Sensor and EventSource are ready",
