@@ -26,6 +26,14 @@ def start_argo_events(management: Management) -> None:
 @contextmanager
 def event_bus(management: Management, namespace: str, folder: Path) -> Iterator[None]:
     """Connect the namespace's exported EventSource and Sensor to a new NATS server, which triggers a first run."""
+    with private_bus(management, namespace, folder) as nats:
+        connect_trigger(management, namespace, nats)
+        yield
+
+
+@contextmanager
+def private_bus(management: Management, namespace: str, folder: Path) -> Iterator[Nats]:
+    """Run a new NATS server as the EventBus `default` of the namespace."""
     nats = Nats(namespace, *_free_ports())
     program = nats.program()
     # Not started as a process of the cluster: if a killed test left its record behind, `up` would recreate the cluster.
@@ -33,13 +41,17 @@ def event_bus(management: Management, namespace: str, folder: Path) -> Iterator[
         try:
             wait_for_lab("the NATS server", program.ready)
             management.apply(json.dumps(nats.event_bus(namespace)))
-            wait_for("the Sensor's subscription", lambda: bus(nats.monitor)[1] >= 1)
-            # Events from before the subscription are lost. A restarted EventSource publishes them again.
-            management.kubectl("-n", namespace, "delete", "pods", "-l", "eventsource-name=capi-rollout")
-            yield
+            yield nats
         finally:
             server.terminate()
             management.kubectl("-n", namespace, "delete", "sensors,eventsources", "--all", "--wait=false")
+
+
+def connect_trigger(management: Management, namespace: str, nats: Nats) -> None:
+    """Wait until the Sensor listens, and have the EventSource trigger a run for each control plane that had none."""
+    wait_for("the Sensor's subscription", lambda: bus(nats.monitor)[1] >= 1)
+    # Events from before the subscription are lost. A restarted EventSource publishes them again.
+    management.kubectl("-n", namespace, "delete", "pods", "-l", "eventsource-name=capi-rollout")
 
 
 def _free_ports() -> tuple[int, int]:
