@@ -1,16 +1,17 @@
 """From a release on loopback, the README's commands lead from an empty folder to a gated cluster, and back.
 
-`install` is limited to one Cluster, because other tests share the management cluster, and it reaches that Cluster's
-stand-in by flags. The controllers here have no Deployments, so test_install_steps.py covers the sync period.
+`install` is limited to one Cluster, because other tests share the management cluster. The controllers here have no
+Deployments, so test_install_steps.py covers the sync period.
 """
 
 import json
 import re
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from threading import Event, Thread
 
 import pytest
 import yaml
@@ -19,11 +20,14 @@ from ci.cluster import images, network, pods
 from ci.cluster.settings import pins
 from tests.support import registry
 from tests.support.release import Shell, new_shell, released
+from tests.system.cluster.credentials import talosconfig
+from tests.system.cluster.gate.event_bus import connect_trigger, private_bus, start_argo_events
 from tests.system.cluster.gate.judge import judging
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
-from tests.system.cluster.gate.layout import Layout
+from tests.system.cluster.gate.layout import KUBEADM
 from tests.system.cluster.gate.provision import without_installation
-from tests.system.cluster.management import ROOT, Management, Run, played_well
+from tests.system.cluster.homelab import homelab, reboot_log, servers
+from tests.system.cluster.management import ROOT, Management, Run, played_well, wait_for
 from tests.system.cluster.stand_in import stand_in
 from workflows.init.image import parse
 from workflows.manifests.admission import objects
@@ -36,6 +40,8 @@ README = (ROOT / "README.md").read_text(encoding="utf-8")
 PIPX, INSTALL, DRILL = (line.partition("#")[0].strip() for line in COMMANDS.splitlines())
 OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
+WORKERS = (WEB, "worker-2", "worker-3", "worker-4")
+HOMELAB = {CP: 3} | dict.fromkeys(WORKERS, 1)
 
 
 @dataclass(frozen=True)
@@ -83,53 +89,183 @@ def inventory(management: Management, namespace: str, workload: Path) -> set[str
     return found | {*management.kubectl(f"--kubeconfig={workload}", "get", kinds, "-A", "-o", "name").split()}
 
 
-@pytest.mark.parametrize("provider", ["talos", pytest.param("kubeadm", marks=pytest.mark.deep)])
-def test_three_commands_gate_a_cluster_whose_six_machines_then_roll_and_uninstall_leaves_nothing(
-    management: Management, user: User, provider: str, tmp_path_factory: pytest.TempPathFactory
+def test_one_commit_replaces_seven_machines_without_a_spare_or_a_bmc_and_uninstall_leaves_nothing(
+    management: Management, user: User, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     def play() -> None:
-        folder = tmp_path_factory.mktemp(provider)
-        with (
-            without_installation(management, {CP: 3, WEB: 3}, Layout(provider)) as namespace,
-            stand_in(management, namespace, folder / "workload") as (workload, server),
-            judging(management.api, namespace, CLUSTER) as judge,
-        ):
+        folder = tmp_path_factory.mktemp("homelab")
+        with ExitStack() as stack:
+            namespace, workload = stack.enter_context(homelab(management, HOMELAB, folder / "workload"))
+            bus_namespace = stack.enter_context(another_namespace(management, f"{namespace}-events"))
+            nats = stack.enter_context(private_bus(management, bus_namespace, folder))
+            judge = stack.enter_context(judging(management.api, namespace, CLUSTER))
             (gitops := folder / "gitops").mkdir()
-            before = inventory(management, namespace, workload)
-            route = f"--workload-kubeconfig {workload} --yes"
-            user.shell(f"{INSTALL} --cluster {namespace}/{CLUSTER} -n {namespace} --server {server} {route}", gitops)
-            assert yaml.safe_load((gitops / "rollout.yaml").read_text())["image"] == parse(user.image).model_dump()
-            provide_talosctl(gitops / "rollout.yaml")
+            lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, nudges=False)
+            stack.callback(lambda: print(*lab.evidence(), sep="\n"))
+            store_talos_credential(lab)
+            before, hosts = inventory(management, namespace, workload), hosts_of_machines(lab)
+
+            assert "rebootFreed" in install(user, lab, "--yes")
+            go_unattended(user, lab, bus_namespace)
+            connect_trigger(management, bus_namespace, nats)
+            (first,) = wait_for("the run of the installed trigger", lab.runs)
+            lab.finish(first)
             user.shell(DRILL, gitops)
 
-            lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, provider)
-            lab.commit(1, CP, WEB)
-            lab.assert_held()
-            assert "outdated" in user.shell(f"capi-rollout uninstall {route}", gitops, code=3).stderr
-            roll(user, lab)
+            lab.commit(1, WEB)  # only a change to the control plane starts a run
+            lab.assert_held(5)
+            assert "outdated" in user.shell("capi-rollout uninstall --yes", gitops, code=3).stderr
 
-            user.shell(f"capi-rollout uninstall {route}", gitops)
+            earlier = lab.runs()
+            with periodic_resync(lab):
+                lab.commit(2, *WORKERS, CP)
+                (run,) = wait_for("the commit's run", lambda: [run for run in lab.runs() if run not in earlier])
+                follow(user, lab, run)
+            assert_replaced_one_by_one(lab, hosts)
+
+            user.shell("capi-rollout uninstall --yes", gitops)
             assert inventory(management, namespace, workload) == before
+            assert management.list("sensors", bus_namespace) == []
 
+    start_argo_events(management)
     with another_installation(management):
         played_well(play)
 
 
-def roll(user: User, lab: Lab) -> None:
+@pytest.mark.deep
+def test_three_commands_gate_a_kubeadm_cluster_whose_six_machines_then_roll_and_uninstall_leaves_nothing(
+    management: Management, user: User, tmp_path: Path
+) -> None:
+    with (
+        another_installation(management),
+        without_installation(management, {CP: 3, WEB: 3}, KUBEADM) as namespace,
+        stand_in(management, namespace, tmp_path / "workload") as (workload, server),
+        judging(management.api, namespace, CLUSTER) as judge,
+    ):
+        (gitops := tmp_path / "gitops").mkdir()
+        lab = Lab(management, namespace, gitops / "rollout.yaml", {}, judge, "kubeadm")
+        before = inventory(management, namespace, workload)
+        route = f"--workload-kubeconfig {workload} --yes"
+        install(user, lab, f"--server {server} {route}")
+        user.shell(DRILL, gitops)
+
+        lab.commit(1, CP, WEB)
+        lab.assert_held()
+        assert "outdated" in user.shell(f"capi-rollout uninstall {route}", gitops, code=3).stderr
+        name = user.shell("capi-rollout submit -o name", gitops).stdout.strip().split("/")[-1]
+        follow(user, lab, Run(management, name, namespace))
+        assert lab.available(CP, 1) == 3
+        assert lab.available(WEB, 1) == 3
+        assert len(lab.seen.departures) == 6
+
+        user.shell(f"capi-rollout uninstall {route}", gitops)
+        assert inventory(management, namespace, workload) == before
+
+
+def install(user: User, lab: Lab, flags: str) -> str:
+    """Install for the first time, and return the messages."""
+    done = user.shell(f"{INSTALL} --cluster {lab.namespace}/{CLUSTER} -n {lab.namespace} {flags}", lab.site.parent)
+    assert yaml.safe_load(lab.site.read_text())["image"] == parse(user.image).model_dump()
+    provide_talosctl(lab.site)
+    return done.stderr
+
+
+def store_talos_credential(lab: Lab) -> None:
+    data = {f"{lab.namespace}.{CLUSTER}": talosconfig(lab.management, CLUSTER, namespace=lab.namespace)}
+    head = {"name": "capi-rollout-talos", "namespace": lab.namespace}
+    lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "Secret", "metadata": head, "stringData": data}))
+
+
+def go_unattended(user: User, lab: Lab, bus_namespace: str) -> None:
+    """Add the two settings that `install` leaves to the user, and repeat it."""
+    config = yaml.safe_load(lab.site.read_text())
+    config["hosts"] = {"rebootFreed": True}
+    config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}
+    lab.site.write_text(yaml.safe_dump(config))
+    user.shell(f"{INSTALL} --yes", lab.site.parent)
+
+
+@contextmanager
+def another_namespace(management: Management, name: str) -> Iterator[str]:
+    management.api.create("namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}, "")
+    try:
+        yield name
+    finally:
+        management.kubectl("delete", "namespace", name, "--wait=false")
+
+
+@contextmanager
+def periodic_resync(lab: Lab) -> Iterator[None]:
+    """Stand in for the sync period that `install` gives the core controller, which all tests share here.
+
+    Like that resync, this ends the back-off of the MachineDeployments on a timer, and knows nothing of the run.
+    """
+    done = Event()
+
+    def resync() -> None:
+        count = 0
+        while not done.wait(15):
+            count += 1
+            for pool in WORKERS:
+                lab.annotate("machinedeployments", pool, "test/resync", str(count))
+
+    timer = Thread(target=resync)
+    timer.start()
+    try:
+        yield
+    finally:
+        done.set()
+        timer.join()
+
+
+def follow(user: User, lab: Lab, run: Run) -> None:
+    """Follow a run to its end with `watch`, and check `report`. Both only read."""
     folder, log = lab.site.parent, lab.site.parent.parent / "watch.log"
-    name = user.shell("capi-rollout submit -o name", folder).stdout.strip().split("/")[-1]
     with log.open("w") as file:
         pipes = {"stdout": file, "stderr": subprocess.STDOUT}
         watch = subprocess.Popen(["capi-rollout", "watch"], cwd=folder, env=user.shell.variables, **pipes)
     try:
-        lab.finish(Run(lab.management, name, lab.namespace))
+        lab.finish(run)
         assert watch.wait(120) == 0
     finally:
         watch.kill()
         watch.wait()
         print(f"$ capi-rollout watch\n{log.read_text()}")
-    assert (lab.available(CP, 1), lab.available(WEB, 1), len(lab.seen.departures)) == (3, 3, 6)
     report = user.shell("capi-rollout report", folder).stdout
-    assert all(machine in report for pool in (CP, WEB) for machine in lab.machines(pool))
+    for machine in lab.seen.machines:
+        assert machine["metadata"]["name"] in report
     templates = lab.management.get("workflowtemplates", "capi-rollout-orchestrator", lab.namespace)["spec"]["templates"]
-    assert {each["script"]["image"] for each in templates if "script" in each} == {user.image}
+    assert {step["script"]["image"] for step in templates if "script" in step} == {user.image}
+
+
+@dataclass(frozen=True)
+class Host:
+    """What Cluster API knows of the host of a Machine."""
+
+    provider_id: str
+    node: str
+    address: str
+
+
+def hosts_of_machines(lab: Lab) -> dict[str, Host]:
+    hosts = {}
+    for machine in lab.seen.machines:
+        status = machine["status"]
+        (address,) = (row["address"] for row in status["addresses"] if row["type"] == "InternalIP")
+        hosts[machine["metadata"]["name"]] = Host(machine["spec"]["providerID"], status["nodeRef"]["name"], address)
+    return hosts
+
+
+def assert_replaced_one_by_one(lab: Lab, before: dict[str, Host]) -> None:
+    assert lab.seen.violations(order=(CP, *WORKERS)) == []
+    assert sorted(departure.machine for departure in lab.seen.departures) == sorted(before)
+    assert {pool: lab.available(pool, 2) for pool in HOMELAB} == HOMELAB
+    assert set(hosts_of_machines(lab).values()) == set(before.values())
+
+    reboots = {}
+    for server in servers(lab.management, lab.namespace):
+        reboots[f"sidero://{server['metadata']['name']}"] = reboot_log(server)
+    once_when_freed = {}
+    for machine, host in before.items():
+        once_when_freed[host.provider_id] = [{"mode": "FORCE", "bound": False, "machine": machine}]
+    assert reboots == once_when_freed
