@@ -6,7 +6,7 @@ installation that has started since.
 """
 
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.freed import FreedHost, HostStage
@@ -53,6 +53,7 @@ class HostKeeper:
     talos: TalosHosts | None
     _read_at: datetime | None = None
     _tried_at: datetime | None = None
+    _logged: set[str] = field(default_factory=set)
 
     def before_decision(self, poll: Poll) -> Poll:
         """Return the poll with the next hosts recorded, and with the freed ones at their current stage."""
@@ -65,7 +66,7 @@ class HostKeeper:
         try:
             servers = read_servers(self.cluster, [host.server for host in left_hosts(poll)])
         except KubeError as error:
-            self.journal.say(poll.now, Finding("freed-host", f"the Servers cannot be read: {type(error).__name__}"))
+            self._log_once(poll, f"the Servers cannot be read: {type(error).__name__}")
             return poll
         return with_servers(poll, servers)
 
@@ -97,8 +98,13 @@ class HostKeeper:
             return self._reboot(poll, host, talos, answer)
         except (Withheld, TalosError, KubeError, Lost) as error:
             obstacle = printable(str(error), 400)
-            self.journal.say(poll.now, Finding("freed-host", f"{host} is not rebooted: {obstacle}"))
+            self._log_once(poll, f"{host} is not rebooted: {obstacle}")
             return with_host(poll, replace(host, obstacle=obstacle))
+
+    def _log_once(self, poll: Poll, text: str) -> None:
+        if text not in self._logged:
+            self._logged.add(text)
+            self.journal.line(poll.now, Finding("freed-host", text))
 
     def _usable_client(self, poll: Poll) -> TalosHosts:
         if self.talos is None:

@@ -173,7 +173,7 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
             del hosts[host.server]  # an operator has withdrawn it, or Sidero reboots it
         elif server.clean or server.bound:
             del hosts[host.server]
-            progress[host.scope] = Progress(poll.now, f"Server {host.server} is wiped")
+            progress[host.scope] = Progress(poll.now, f"Server {host.server} is clean or bound again")
         elif server.wiping and host.stage is not HostStage.WIPING:
             hosts[host.server] = _reaching(poll, host, HostStage.WIPING)
             progress[host.scope] = Progress(poll.now, f"the wipe of Server {host.server} began")
