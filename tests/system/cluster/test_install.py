@@ -33,7 +33,7 @@ from workflows.init.image import parse
 from workflows.manifests.admission import objects
 from workflows.site import load
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow its release's build
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 (COMMANDS,) = re.findall(r"```sh\n(pipx install capi-rollout.*?)```", README, re.DOTALL)
