@@ -39,7 +39,12 @@ ACTS = 3
 
 A single run may send none, because a signal often precedes or prevents the action.
 """
-CASES = (("workers", True), ("workers", False), ("control-plane", True), ("control-plane", False))
+CASES = (
+    ("control-plane", False),
+    pytest.param("control-plane", True, marks=pytest.mark.deep),
+    pytest.param("workers", True, marks=pytest.mark.deep),
+    pytest.param("workers", False, marks=pytest.mark.deep),
+)
 
 
 @pytest.fixture

@@ -71,7 +71,10 @@ def assert_safe(bench: Bench, ending: Result) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
-@pytest.mark.parametrize(("step", "heals"), [("workers", True), ("workers", False), ("control-plane", False)])
+@pytest.mark.parametrize(
+    ("step", "heals"),
+    [("workers", True), pytest.param("workers", False, marks=pytest.mark.deep), ("control-plane", False)],
+)
 def test_crash_at_any_call_around_remediation_never_repeats_action(step: str, heals: bool, after: bool) -> None:
     for number in around_the_acts(step, heals=heals):
         bench = bench_of(step, heals=heals)
