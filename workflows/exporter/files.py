@@ -348,8 +348,7 @@ def _hook_placeholders(site: Site, templates: dict[str, Manifest], hand_written:
 
 def _notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:
     for path, content in hand_written.values():
-        is_of_the_template = path.parent.name == "argo-workflows"
-        if is_of_the_template and kustomize.lacking({"resources": [DRILL_FILE]}, content):
+        if kustomize.lacking({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content) == {"resources": [DRILL_FILE]}:
             yield f"To install `capi-rollout drill`, add {DRILL_FILE} to the resources of {path}"
         for entry in kustomize.pins(content, site.image.name):
             if "newTag" in entry and "digest" in entry:
