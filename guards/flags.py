@@ -225,7 +225,7 @@ def _as_text(name: str, value: Any) -> Any:
         case "hooks", dict():
             pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
             return json.dumps(pools, separators=(",", ":"))
-        case "storage", list():
+        case "storage" | "volumes", list():
             return json.dumps([_in_snake_case(entry) for entry in value], separators=(",", ":"))
         case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
             text = json.dumps([_in_snake_case(check) for check in value])

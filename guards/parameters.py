@@ -24,6 +24,7 @@ from guards.shared.stages import Stage
 from guards.shared.storage import parse_storage
 from guards.shared.text import described, did_you_mean
 from guards.shared.trials import parse_trials
+from guards.shared.volumes import parse_volumes
 from guards.shared.windows import parse_windows
 
 CONTRACT = "1"
@@ -183,6 +184,11 @@ def _hooks(text: str) -> str:
 
 def _storage(text: str) -> str:
     parse_storage(text)
+    return text
+
+
+def _volumes(text: str) -> str:
+    parse_volumes(text)
     return text
 
 
@@ -347,6 +353,14 @@ class Parameters(BaseModel):
     )
     storage: Annotated[str, AfterValidator(_storage)] = _knob(
         "", description="Enforce mode: the storage systems, as JSON.", json_schema_extra={"own": True}
+    )
+    volumes: Annotated[str, AfterValidator(_volumes)] = _knob(
+        "", description="Enforce mode: what protects the other volumes, as JSON.", json_schema_extra={"own": True}
+    )
+    all_volumes: Switch = _knob(
+        "false",
+        description="Enforce mode: the probe `localVolumes` also holds a run for unknown drivers.",
+        json_schema_extra={"own": True},
     )
     preconditions: Annotated[str, AfterValidator(_probes)] = _knob(
         "", description="Enforce mode: comma-separated probes to run before a permit.", json_schema_extra={"own": True}

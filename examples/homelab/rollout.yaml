@@ -18,6 +18,7 @@ storage:
 preconditions:
   references: true
   localVolumes: true
+  allVolumes: true
   talosctl: {tag: v1.12.6}
 
 defaults:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from guards.checks.credentials import Secrets
 from guards.checks.evaluator import Evaluator
@@ -11,6 +11,7 @@ from guards.checks.outcome import Outcome, State
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import RULES_OF, finding, unmet
 from guards.core.model import Snapshot
+from guards.core.outcomes import Outcome as Unmet
 from guards.core.outcomes import Status
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import drill_message
@@ -31,7 +32,8 @@ from guards.runner.notifier import Receiver
 from guards.shared.check_specs import decode
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL
-from guards.shared.preconditions import Probe, is_waived, parse_probes
+from guards.shared.preconditions import PER_MACHINE, is_waived, parse_probes
+from guards.shared.sentences import advised
 from guards.shared.trials import ROWS
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
@@ -83,15 +85,15 @@ class Drill:
         for probe, outcomes in probed.probed.outcomes.items():
             item = f"precondition {probe}"
             left = [each for each in outcomes if not is_waived(self.parameters.waive, each.rule, each.name)]
-            # A storage system's warning is no guess: the rule was evaluated, and is met.
-            risks = [each for each in left if each.is_warning and probe is Probe.STORAGE]
+            # A warning about storage is no guess: the rule was evaluated, and is met.
+            risks = [each for each in left if each.is_warning and probe in PER_MACHINE]
             left = [each for each in left if each not in risks]
-            if held := [str(finding(each)) for each in left if each.status is not Status.SKIPPED]:
+            if held := [_cause(each) for each in left if each.status is not Status.SKIPPED]:
                 yield DrillRow(item, "bad", _few(held), self._next(held[0], "plan"))
             elif left:
                 yield DrillRow(item, "unknown", _few([f"not checked: {e.text}" for e in left]), self._next("", "plan"))
             elif risks:
-                warnings = [f"warning: {risk.text}" for risk in risks]
+                warnings = [f"warning: {advised(risk.text, risk.remedies)}" for risk in risks]
                 yield DrillRow(item, "good", f"met for every pool\n{_few(warnings)}")
             else:
                 yield DrillRow(item, "good", "met for every pool" + (f"; {len(outcomes)} waived" if outcomes else ""))
@@ -135,6 +137,12 @@ def evaluations(parameters: Parameters, management: Connection, secrets: Secrets
     connected = parameters.enforce and secrets(KUBECONFIGS, connected_key(*cluster)) is not None
     found: dict[str, Callable[[], Outcome]] = {"heartbeats": heartbeats} if connected else {}
     return found | {f"check {e}": Evaluator(e, *cluster, management, secrets) for e in decode(parameters.checks)}
+
+
+def _cause(outcome: Unmet) -> str:
+    """A question about volumes holds every pool. Without the pool's name, it is listed once."""
+    cause = finding(outcome)
+    return str(replace(cause, subject="") if outcome.rule == "unguarded-volume" else cause)
 
 
 def _few(causes: list[str]) -> str:

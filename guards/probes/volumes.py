@@ -1,4 +1,4 @@
-"""Probes: no machine has a node-local volume that nothing looks after, or the last copy of some data."""
+"""Probes: every bound volume is accounted for, and no machine has the last copy of some data."""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar
@@ -7,6 +7,7 @@ from guards.checks.outcome import Unusable
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import pools_to_replace
 from guards.core.gate.machines.order import living
+from guards.core.gate.machines.roster import key_of
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
 from guards.kube.access import MACHINE
@@ -19,21 +20,44 @@ from guards.kube.ports import Object
 from guards.probes.context import SECONDS, Context
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.preconditions import is_waived
 from guards.shared.remedies import in_workload_cluster, safe
 from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.copies import Copies, LastCopy, copies_of
-from guards.storage.volumes import local_volumes as read_local_volumes
+from guards.storage.unguarded import advice
+from guards.storage.unguarded.decision import RULE, Policy, Question, Unguarded, holds
+from guards.storage.unguarded.reading import read_unguarded
 
 T = TypeVar("T")
 _NOT_DRAINED = "machine.cluster.x-k8s.io/exclude-node-draining"
 
 
 def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield an outcome for each bound node-local volume on the pool's machines that no `storage` entry covers."""
-    return _outcomes(context, pool, "local-volume", context.once(_uncovered))
+    """Yield an outcome for each question about the cluster's volumes, and each node-local volume left in the pool."""
+    policy, result = Policy.of(context.parameters), context.once(_unguarded)
+    if isinstance(result, str):
+        # Giving up the node-local volumes does not give up the others.
+        only_others = policy.all_volumes and is_waived(policy.waivers, "local-volume", pool.name)
+        yield from _outcomes(context, pool, RULE if only_others else "local-volume", result)
+        return
+    # What would hold a later pool holds this one too, so that the run waits before its first machine.
+    pools = [key_of(other) for other in (pool, *context.once(_rolling))]
+    for question in context.once(_questions):
+        is_held = holds(question, policy, pools)
+        if is_held or _reports_for_the_cluster(context, pool):
+            yield Outcome(
+                RULE,
+                Status.FAILED if is_held else Status.SKIPPED,
+                pool.reference,
+                question.name,
+                advice.cause(question),
+                is_warning=not is_held,
+                remedies=advice.answers(question, policy),
+            )
+    yield from _outcomes(context, pool, "local-volume", context.once(_single_claims))
 
 
 def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
@@ -92,29 +116,53 @@ def _applies(context: Context, machine: Machine, hold: LastCopy) -> bool:
 
 def _reports_for_the_cluster(context: Context, pool: Pool) -> bool:
     """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
-    rolling = [other for other in pools_to_replace(context.snapshot) if context.parameters.covers(other.scope)]
+    rolling = context.once(_rolling)
     return not rolling or rolling[0] == pool
 
 
-def _uncovered(context: Context) -> list[LastCopy] | str:
-    """Return the node-local volumes that no entry covers. For all that is known, each is a last copy."""
-    if isinstance(found := context.once(systems), str):
-        return found
-    if isinstance(volumes := from_workload(context, KUBECONFIGS, read_local_volumes), str):
-        return volumes
-    covered = {claim for system in found for claim in system.covered}
-    fix = "move the data of {}, or add the entry for its storage system and connect again (docs/storage.md)"
-    return [
-        LastCopy(
-            node,
-            claim,
-            f"claim {claim} is on a disk of Node {node}, and no storage entry covers it",
-            (safe(fix.format(claim)),),
-            "local-volume",
+def _rolling(context: Context) -> list[Pool]:
+    return [pool for pool in pools_to_replace(context.snapshot) if context.parameters.covers(pool.scope)]
+
+
+def _unguarded(context: Context) -> Unguarded | str:
+    """Return the volumes that nothing accounts for, or why they cannot be read."""
+    if isinstance(copies := context.once(systems), str):
+        return copies
+    covered = frozenset[str]().union(*(system.covered for system in copies))
+    policy = Policy.of(context.parameters)
+    return from_workload(context, KUBECONFIGS, lambda client: read_unguarded(client, policy, covered))
+
+
+def _questions(context: Context) -> list[Question]:
+    """Leave out node-local volumes that the rollout does not reach, or a user would have to give them up to go on."""
+    result = context.once(_unguarded)
+    assert not isinstance(result, str)
+    if context.every_pool:
+        return list(result.questions)
+    reached: set[str | None] = set()
+    for pool in context.once(_rolling):
+        reached.update(machine.node for machine in living(context.snapshot.machines_in(pool)) if machine.outdated)
+    questions = []
+    for question in result.questions:
+        if not question.is_node_local or any(bound.nodes & reached for bound in question.volumes):
+            questions.append(question)
+    return questions
+
+
+def _single_claims(context: Context) -> list[LastCopy]:
+    """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
+    policy, result = Policy.of(context.parameters), context.once(_unguarded)
+    assert not isinstance(result, str)
+    last = []
+    for bound in result.local_outside(context.once(_questions), policy):
+        claim = bound.volume.claim
+        fix = safe(
+            f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)"
         )
-        for node, claim in ((each.node, each.volume.claim) for each in volumes)
-        if claim not in covered
-    ]
+        for node in sorted(bound.nodes):
+            text = f"claim {claim} is on a disk of Node {node}, and no storage entry covers it"
+            last.append(LastCopy(node, claim, text, (fix,), "local-volume"))
+    return last
 
 
 def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCopy] | str) -> Iterator[Outcome]:
@@ -123,8 +171,11 @@ def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCo
         fix = safe("if access is missing, connect the cluster", _connect(context))
         yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=(fix,))
         return
+    by_node: dict[str | None, list[LastCopy]] = {}
+    for hold in found:
+        by_node.setdefault(hold.node, []).append(hold)
     for machine in living(context.snapshot.machines_in(pool)):
-        for each in (each for each in found if each.node == machine.node):
+        for each in by_node.get(machine.node, ()):
             if not _applies(context, machine, each):
                 continue
             remedies = tuple(in_workload_cluster(one) if one.commands else one for one in each.remedies)

@@ -28,10 +28,10 @@ class Probe(StrEnum):
 
 
 PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
-    Probe.LOCAL_VOLUMES: ("local-volume",),
+    Probe.LOCAL_VOLUMES: ("local-volume", "unguarded-volume"),
     Probe.STORAGE: ("last-copy", "storage-setup"),
 }
-"""The probes whose outcomes hold a rollout only at the machine that has the data, each with its rules."""
+"""The probes whose outcomes hold a rollout only at a machine that may have the data, each with its rules."""
 PER_MACHINE_RULES = tuple(rule for rules in PER_MACHINE.values() for rule in rules)
 
 

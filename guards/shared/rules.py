@@ -25,7 +25,7 @@ RuleId = Literal[
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
-    "storage-setup", "removed-flag", "invariant", "freed-host",
+    "storage-setup", "unguarded-volume", "removed-flag", "invariant", "freed-host",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not documented below."""
 
@@ -442,6 +442,9 @@ PRECONDITIONS = {
     "host-contention": Rule("another machine is waiting for a host, and could take the freed one"),
     "missing-image": Rule("an image that a new machine needs does not exist"),
     "disruption-budget": Rule("a PodDisruptionBudget allows no eviction even when all its pods are healthy"),
+    "unguarded-volume": Rule(
+        "neither `storage` nor `volumes` accounts for a bound volume; the run waits before the first machine"
+    ),
     "local-volume": Rule(
         "no `storage` entry covers a machine's bound node-local volume; the run waits at that machine"
     ),

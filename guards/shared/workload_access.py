@@ -28,6 +28,8 @@ HEARTBEATS = (Grant("coordination.k8s.io", ("leases",), ("list",), "kube-node-le
 """What a run needs to read the Node Leases."""
 LOCAL_VOLUMES = (Grant("", ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), ("list",)),)
 """What `preconditions.localVolumes` needs to find the node-local volumes."""
+EXTERNAL_CEPHS = (Grant("ceph.rook.io", ("cephclusters",), ("list",), advisory=True),)
+"""What it needs to see that the volumes of Rook's drivers are on a Ceph elsewhere."""
 DISRUPTION_BUDGETS = (Grant("policy", ("poddisruptionbudgets",), ("list",)), Grant("", ("pods",), ("list",)))
 """What `preconditions.disruptionBudgets` needs."""
 

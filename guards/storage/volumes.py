@@ -1,16 +1,20 @@
-"""Node-local volumes: the PersistentVolumes whose data is on the disks of one Node."""
+"""PersistentVolumes, and which of them are node-local: those whose data is on the disks of one Node."""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import chain
 
 from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
-from guards.kube.fields import at, is_deleting, items, owner, required, string_map, text, texts
+from guards.kube.fields import annotation, at, is_deleting, items, mapping, owner, required, string_map, text, texts
 from guards.kube.ports import Object
 
 NODE = Kind("Node", "", "nodes", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
+
+_NOT_A_SOURCE = ("capacity", "claimRef", "nodeAffinity")
+"""Any other mapping in the spec of a PersistentVolume is its source."""
 
 Requirement = tuple[str, str, tuple[str, ...]]
 """A requirement of a node selector: key, operator and values."""
@@ -21,6 +25,7 @@ class Node:
     name: str
     labels: Mapping[str, str]
     ready: bool
+    addresses: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +41,22 @@ class Term:
         return bool(met) and all(met)
 
 
+@dataclass(frozen=True, slots=True)
+class Source:
+    """What serves a volume."""
+
+    driver: str = "unknown"
+    """The name of the CSI or FlexVolume driver, or of the in-tree source's field."""
+    server: str = ""
+    """For NFS, the address of the server."""
+    is_exported_by_a_pod: bool = False
+    """Whether it has the annotation of the NFS provisioner that is its own server, at the IP address of a Service."""
+    cluster_id: str = ""
+    """For Ceph, the attribute `clusterID`."""
+    secret_namespace: str = ""
+    """The namespace of the Secret with which a Node mounts it."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volume:
     name: str
@@ -49,6 +70,8 @@ class Volume:
     is_path: bool
     """Whether it is a `local` or `hostPath` volume, and so is on a Node whatever its affinity says."""
     terms: tuple[Term, ...]
+    storage_class: str = ""
+    source: Source = Source()
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,28 +90,62 @@ def local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list
     if not volumes:
         return []
     nodes = reader.list(NODE, "", "", read_node) if nodes is None else nodes
-    ephemeral = set(reader.list(CLAIM, "", "", _uid_if_ephemeral)) - {""}
-    pinned = {each: _pinned_to(each, nodes) for each in volumes if each.claim_uid not in ephemeral}
-    loose = {each.claim.partition("/")[0] for each, names in pinned.items() if each.is_path and not names}
-    mounts = {mount for name in sorted(loose) for each in reader.list(POD, name, "", _mounts) for mount in each}
-    found = (LocalVolume(node, each) for each, names in pinned.items() for node in names or _used_on(each, mounts))
-    return sorted(found, key=lambda each: (each.volume.claim, each.node))
+    ephemeral = ephemeral_claims(reader)
+    volumes = [volume for volume in volumes if volume.claim_uid not in ephemeral]
+    placed = nodes_by_volume(reader, volumes, nodes)
+    local: list[LocalVolume] = []
+    for volume in volumes:
+        local += (LocalVolume(node, volume) for node in placed[volume.name])
+    return sorted(local, key=lambda placement: (placement.volume.claim, placement.node))
 
 
-def _pinned_to(volume: Volume, nodes: Iterable[Node]) -> set[str]:
-    """Return the name of the only Node that can mount the volume. Empty if several can.
+def ephemeral_claims(reader: Client) -> set[str]:
+    """Return the UIDs of the claims that end with their pod."""
+    return set(reader.list(CLAIM, "", "", _uid_if_ephemeral)) - {""}
+
+
+def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
+    """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
+    by_label: dict[tuple[str, str], list[Node]] = {}
+    for node in nodes:
+        for label in (*node.labels.items(), ("metadata.name", node.name)):
+            by_label.setdefault(label, []).append(node)
+    affinities = {volume.terms for volume in volumes}
+    pinned = {terms: _pinned_to(terms, nodes, by_label) for terms in affinities}
+    placed = {volume.name: pinned[volume.terms] for volume in volumes}
+
+    # A path that no affinity pins is on whichever Node mounts it.
+    loose = [volume for volume in volumes if volume.is_path and not placed[volume.name]]
+    mounted: dict[str, set[str]] = {}
+    for namespace in sorted({volume.claim.partition("/")[0] for volume in loose}):
+        for mounts in reader.list(POD, namespace, "", _mounts):
+            for claim, node_name in mounts:
+                mounted.setdefault(claim, set()).add(node_name)
+    return placed | {volume.name: mounted.get(volume.claim, set()) for volume in loose}
+
+
+def _pinned_to(
+    terms: tuple[Term, ...], nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
+) -> set[str]:
+    """Return the name of the only Node that an affinity selects. Empty if it selects several.
 
     If no Node matches, return the names that the affinity spells out: a machine outlives its deleted Node.
     """
-    selected = {node.name for node in nodes if any(term.selects(node) for term in volume.terms)}
+    selected: set[str] = set()
+    for term in terms:
+        selected.update(node.name for node in _candidates(term, nodes, by_label) if term.selects(node))
     if selected:
         return selected if len(selected) == 1 else set()
-    rules = (rule for term in volume.terms for rule in (*term.labels, *term.fields))
+    rules = (rule for term in terms for rule in (*term.labels, *term.fields))
     return {values[0] for _, operator, values in rules if operator == "In" and len(values) == 1}
 
 
-def _used_on(volume: Volume, mounts: Iterable[tuple[str, str]]) -> set[str]:
-    return {node for claim, node in mounts if volume.is_path and claim == volume.claim}
+def _candidates(term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]) -> Iterable[Node]:
+    """Return the Nodes that a term may select, so that not every volume is compared with every Node."""
+    for key, operator, values in (*term.fields, *term.labels):
+        if operator == "In":
+            return chain.from_iterable(by_label.get((key, value), ()) for value in values)
+    return nodes
 
 
 def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
@@ -112,7 +169,8 @@ def is_ready(item: Object) -> bool:
 
 
 def read_node(item: Object) -> Node:
-    return Node(required(item, "metadata", "name"), string_map(item, "labels"), is_ready(item))
+    addresses = tuple(text(row, "address") for row in items(item, "status", "addresses"))
+    return Node(required(item, "metadata", "name"), string_map(item, "labels"), is_ready(item), addresses)
 
 
 def read_volume(item: Object) -> Volume:
@@ -132,7 +190,22 @@ def read_volume(item: Object) -> Volume:
         bound=bool(claim) and text(item, "status", "phase") not in ("Available", "Released", "Failed"),
         is_path=is_path,
         terms=tuple(Term(requirements(each, "matchExpressions"), requirements(each, "matchFields")) for each in terms),
+        storage_class=text(item, "spec", "storageClassName"),
+        source=_source(item),
     )
+
+
+def _source(volume: Object) -> Source:
+    for field, source in mapping(volume, "spec").items():
+        if isinstance(source, dict) and field not in _NOT_A_SOURCE:
+            return Source(
+                driver=text(source, "driver") or field,
+                server=text(source, "server") or text(source, "volumeAttributes", "server"),
+                is_exported_by_a_pod=annotation(volume, "EXPORT_block") is not None,
+                cluster_id=text(source, "volumeAttributes", "clusterID"),
+                secret_namespace=text(source, "nodeStageSecretRef", "namespace"),
+            )
+    return Source()
 
 
 def _uid_if_ephemeral(claim: Object) -> str:

@@ -7,6 +7,7 @@ from guards.shared.check_specs import ObjectCheck
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from guards.shared.workload_access import (
     DISRUPTION_BUDGETS,
+    EXTERNAL_CEPHS,
     HEARTBEATS,
     KUBECONFIGS,
     LOCAL_VOLUMES,
@@ -71,7 +72,7 @@ def _reads(site: Site, cluster: Cluster) -> Iterator[Grant]:
     if site.enforces(cluster):
         budgets = site.preconditions.disruption_budgets
         yield from DISRUPTION_BUDGETS if budgets and budgets.secret == KUBECONFIGS else ()
-        yield from LOCAL_VOLUMES if site.preconditions.local_volumes else ()
+        yield from (*EXTERNAL_CEPHS, *LOCAL_VOLUMES) if site.preconditions.local_volumes else ()
 
 
 def _of_check(check: ObjectCheck) -> Iterator[Grant]:

@@ -1,6 +1,6 @@
-"""Look for storage systems and node-local volumes that the config file does not cover, and propose their entries."""
+"""Look for storage systems and volumes that the config file does not cover, and propose their entries."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from guards.kube.access import Kind
@@ -9,9 +9,9 @@ from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import flag, text
 from guards.kube.ports import Object
 from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
-from guards.storage.copies import copies_of
 from guards.storage.profile import profile_of
-from guards.storage.volumes import local_volumes
+from guards.storage.unguarded.decision import Policy
+from workflows.connect.volumes import OF_A_NEW_CONFIG, Survey, Unanswered, survey
 
 SIGNS = {
     StorageKind.ROOK: Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",)),
@@ -35,6 +35,7 @@ class Detected:
     """The claims with a node-local volume that no system looks after."""
     unread: tuple[str, ...] = ()
     """Why the result may be incomplete."""
+    questions: tuple[Unanswered, ...] = ()
 
     def notes(self, *, held: bool) -> Iterator[str]:
         """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""
@@ -44,15 +45,21 @@ class Detected:
                 f"{each.kind} is in use, but has no `storage` entry{tested}. Next: add this one to the cluster, choose "
                 f"{CHOICE}, and run `connect`\n  {proposal(each)}"
             )
+        for question in self.questions:
+            yield "\n  ".join((f"{question.text}. Next, one of:", *(answer.text for answer in question.answers)))
         if self.claims:
-            more = f" and {len(self.claims) - SHOWN} more" if len(self.claims) > SHOWN else ""
-            effect = (
-                "Runs hold their machines until you move the data or waive each claim"
-                if held
-                else "A replacement may erase them. Next: set preconditions.localVolumes: true"
-            )
-            yield f"these claims have node-local volumes: {', '.join(self.claims[:SHOWN])}{more}. {effect}"
+            yield local_claims_note(self.claims, held=held)
         yield from (f"its storage could not be detected: {each}" for each in self.unread)
+
+
+def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
+    more = f" and {len(claims) - SHOWN} more" if len(claims) > SHOWN else ""
+    effect = (
+        "Runs hold their machines until you move the data or waive each claim"
+        if held
+        else "A replacement may erase them. Next: set preconditions.localVolumes: true"
+    )
+    return f"these claims have node-local volumes: {', '.join(claims[:SHOWN])}{more}. {effect}"
 
 
 def proposal(entry: Entry) -> str:
@@ -61,23 +68,21 @@ def proposal(entry: Entry) -> str:
     return f"- {{kind: {entry.kind}{namespace}, disks: {'|'.join(Disks)}}}"
 
 
-def detect(client: Client, configured: Collection[Entry] = ()) -> Detected:
+def detect(client: Client, policy: Policy = OF_A_NEW_CONFIG, pools: Collection[str] = ()) -> Detected:
     """Read a workload cluster. A failed request only makes the result incomplete."""
     proposed: list[Entry] = []
-    claims: set[str] = set()
+    volumes = Survey()
     unread = []
     for kind in SIGNS:
         try:
-            proposed += _proposed(kind, _namespaces(client, kind), configured)
+            proposed += _proposed(kind, _namespaces(client, kind), policy.entries)
         except KubeError as error:
             unread.append(str(error))
     try:
-        claims = {each.volume.claim for each in local_volumes(client)}
-        for entry in (*configured, *proposed) if claims else ():
-            claims -= copies_of(entry, client).covered
+        volumes = survey(client, policy, pools)
     except KubeError as error:
         unread.append(str(error))
-    return Detected(tuple(proposed), tuple(sorted(claims)), tuple(unread))
+    return Detected(tuple(proposed), volumes.claims, tuple(unread), volumes.questions)
 
 
 def _proposed(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:

@@ -11,9 +11,9 @@ from guards.kube.api.client import Client
 from workflows.connect.accounts import Account, accounts_of, described
 from workflows.connect.connection import Connector
 from workflows.connect.detect import detect
+from workflows.connect.volumes import policy_of, pools_of
 from workflows.connect.workload import Workload
 from workflows.site import Cluster, Site
-from workflows.site.storage import entries_of
 from workflows.terminal.problem import Problem
 from workflows.terminal.target import Target
 
@@ -61,7 +61,7 @@ class Request:
         """Return the notes on storage in the workload cluster that the config file does not cover."""
         if self.cluster is None or not self.site.enforces(self.cluster):
             return []
-        found = detect(workload, entries_of(self.site, self.cluster))
+        found = detect(workload, policy_of(self.site, self.cluster), pools_of(self.cluster))
         return list(found.notes(held=self.site.preconditions.local_volumes))
 
     def run(  # noqa: PLR0913 - the flags of the command

@@ -28,6 +28,7 @@ from workflows.doctor.checks import (
     scheduling,
     sync_period,
     trigger,
+    volumes,
 )
 from workflows.doctor.collect import accounts
 from workflows.doctor.facts import Facts
@@ -259,6 +260,12 @@ CHECKS = (
         "enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
         "kubectl get secrets -A -l capi-rollout/kubeconfigs",
         connection.accounts,
+    ),
+    Check(
+        "volumes",
+        "`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
+        "capi-rollout plan",
+        volumes.accounted,
     ),
     Check(
         "hooks",

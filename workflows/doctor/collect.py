@@ -29,7 +29,7 @@ from guards.kube.permits import PolicyProblem, enforcement, with_status
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
-from workflows.doctor import access
+from workflows.doctor import access, volumes
 from workflows.doctor.controllers import IMAGE, config_map_of, container_of
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import (
@@ -75,6 +75,7 @@ def look(client: Client, site: Site) -> Facts:
         read(client, site),
         denied={account: _answer(partial(_denied, client, site, account)) for account in accounts(site)},
         access=access.review(client, site),
+        volumes=volumes.surveys(client, site),
         health_checks=try_checks(
             client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
         ),

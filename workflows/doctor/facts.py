@@ -11,6 +11,7 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import text
 from guards.kube.ports import Object
+from workflows.connect.volumes import Survey
 from workflows.doctor.access import Access
 from workflows.doctor.kinds import CONFIG_MAP
 from workflows.live.checks import Tried
@@ -54,6 +55,8 @@ class Facts:
         return tuple(dict.fromkeys(filter(None, map(self.site.adapter_of, self.site.clusters))))
 
     access: tuple[Access, ...] = ()
+    volumes: Mapping[str, Survey | str] = field(default_factory=dict)
+    """By NAMESPACE/NAME, the volumes that nothing accounts for, or why they could not be read."""
     health_checks: tuple[Tried, ...] = ()
     protections: Mapping[tuple[str, str], Proof | KubeError] = field(default_factory=dict)
     """The result of a dry-run test of the pool deletion protection for each Cluster with `protect: true`, keyed by

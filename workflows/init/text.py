@@ -34,6 +34,7 @@ tryHooks: true               # prove that every hook can start before the first 
 preconditions:               # verified before each permit: docs/checks.md#preconditions
   references: true           # the referenced templates exist
   localVolumes: true         # no machine has a node-local volume that `storage` does not cover; needs `connect`
+  allVolumes: true           # `storage` or `volumes` accounts for every bound volume: docs/storage.md
 {hosts}\
 {talosctl}\
   images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image
@@ -111,7 +112,9 @@ def _cluster(cluster: Cluster) -> str:
         f"machines: {kind.name}, templates: {kind.name}Template}}"
         for kind in cluster.machines
     ]
-    if cluster.storage:
-        lines += ["    # storage:               # detected; choose disks and uncomment: docs/storage.md"]
+    if cluster.enforce:
+        hint = "detected; choose disks and uncomment" if cluster.storage else "storage systems on the machines"
+        lines += [f"    storage:                 # {hint}: docs/storage.md"]
         lines += [f"    #   {proposal(entry)}" for entry in cluster.storage]
+        lines += ["    volumes:                 # what protects other volumes; `capi-rollout doctor` prints the lines"]
     return "\n".join(lines) + "\n"

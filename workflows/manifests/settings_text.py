@@ -50,7 +50,7 @@ def _structure(name: str, text: str) -> Any:
         shared = pools.pop("")
         own = {key: {k: v for k, v in pool.items() if shared.get(k) != v} for key, pool in pools.items()}
         return {DEFAULTS: shared} | own
-    if name in ("checks", "storage") and text:
+    if name in ("checks", "storage", "volumes") and text:
         return json.loads(text, object_hook=lambda row: {_camel(key): value for key, value in row.items()})
     if name == "hooks" and text:
         return {pool or ALL_POOLS: phases for pool, phases in json.loads(text).items()}

@@ -5,6 +5,7 @@ from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import encode
 from guards.shared.storage import encode_storage
+from guards.shared.volumes import encode_volumes
 from workflows.site.canary import Level, canary_parameter
 from workflows.site.checks import checks_of
 from workflows.site.clusters import Cluster
@@ -12,6 +13,7 @@ from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys
 from workflows.site.storage import entries_of
 from workflows.site.storage_expansion import storage_waivers
+from workflows.site.volume_levels import declarations_of
 
 
 def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
@@ -44,11 +46,19 @@ def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
         own["checks"] = encode(checks)
     if hooks := hooks_parameter(site, cluster):
         own["hooks"] = hooks
-    if entries := entries_of(site, cluster):
-        own["storage"] = encode_storage(entries)
+    own |= _storage_parameters(site, cluster)
     if site.sync_period:
         own["syncPeriod"] = site.sync_period
     return own | {"enforce": "true"} | ({"workerOrder": order} if order else {})
+
+
+def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+    values = {
+        "storage": encode_storage(entries_of(site, cluster)),
+        "volumes": encode_volumes(declarations_of(site, cluster)),
+        "allVolumes": "true" if site.preconditions.all_volumes else "",
+    }
+    return {name: value for name, value in values.items() if value}
 
 
 def canary_of(site: SiteKeys, cluster: Cluster) -> str:

@@ -42,7 +42,8 @@ from workflows.site.hooks import Hooks
 from workflows.site.image_factory import ImageFactory
 from workflows.site.preconditions import ClusterPreconditions
 from workflows.site.run_values import OF_THE_SITE, RunValues
-from workflows.site.storage import StorageList
+from workflows.site.storage import ClusterStorageList
+from workflows.site.volumes import VolumesList
 
 RESERVED_OVERLAYS = ("argo-workflows", "capi-rollout", "argo-cd")
 """The folder names under overlay/management that `export` uses for the orchestrator's own manifests, so a cluster's
@@ -299,11 +300,13 @@ class Cluster(Part):
 
     Each key set here overrides the same key of the top-level `approval`.
     """
-    storage: StorageList = ()
+    storage: ClusterStorageList = ()
     """Storage systems of this cluster, in addition to the top-level `storage`.
 
     An entry replaces a top-level one of the same kind and namespace.
     """
+    volumes: VolumesList = ()
+    """Lines for this cluster's volumes. Each replaces a top-level one with the same `driver` and `storageClass`."""
     checks: Checks = ()
     """Health checks for this cluster, in addition to the top-level `checks`."""
     hooks: Hooks = Hooks()

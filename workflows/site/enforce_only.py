@@ -9,7 +9,7 @@ from pydantic import ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
-KEYS = ("protect", "soak", "approval", "storage", "checks", "hooks", "max_concurrent_clusters")
+KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
 """The config file keys (in snake case) that may be set only in enforce mode, at the top, cluster or pool level."""
 _Location = tuple[str | int, ...]
 

@@ -11,6 +11,7 @@ from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify as _Notify
 from guards.shared.check_specs import TENANT
 from guards.shared.storage import Disks, StorageKind
+from guards.shared.volumes import Data
 
 DNS_LABEL = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
 KIND = r"^[A-Z][A-Za-z0-9]{0,62}$"
@@ -40,7 +41,13 @@ RESOURCE = r"^[a-z][-a-z0-9]{0,62}$"
 LOCATION = r"^[^:]+\.py:[A-Za-z_][A-Za-z0-9_]*$"
 STORAGE_KIND = rf"^({'|'.join(StorageKind)})$"
 DISKS = rf"^({'|'.join(Disks)})$"
+VOLUME_DATA = rf"^({'|'.join(Data)})$"
+DRIVER = r"^[A-Za-z0-9][-A-Za-z0-9_./]{0,252}$"
+STORAGE_CLASS = f"^({OBJECT_NAME[1:-1]})?$"
 FORMS = {
+    VOLUME_DATA: "external if the data lives outside the machines, or disposable if it may be lost",
+    DRIVER: "one driver's whole name, like driver.longhorn.io or nfs",
+    STORAGE_CLASS: 'the name of one StorageClass, or "" for the volumes without one',
     STORAGE_KIND: f"one of {', '.join(StorageKind)}",
     DISKS: "wiped if a replacement erases the data disks or leaves them behind, or kept if they return with their data",
     LOCATION: "FILE:ATTRIBUTE, such as hooks/rook.py:record",
@@ -117,6 +124,11 @@ def require_unique(what: str, names: Sequence[str]) -> None:
     twins = sorted({name for name in names if list(names).count(name) > 1})
     if twins:
         raise ValueError(f"{what}: {', '.join(twins)} listed more than once")
+
+
+def empty_if_blank(value: object) -> object:
+    """Read a key with nothing below it as an empty list. `init` writes such keys, for lines to be pasted under."""
+    return () if value is None else value
 
 
 def _with_unit(given: Any) -> Any:

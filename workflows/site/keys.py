@@ -18,6 +18,7 @@ from workflows.site.pods import PodTemplate
 from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import RunValues
 from workflows.site.storage import StorageList
+from workflows.site.volumes import VolumesList
 
 
 class SiteKeys(Part):
@@ -53,6 +54,8 @@ class SiteKeys(Part):
     """Enforce mode: the points at which a run waits until a person approves."""
     storage: StorageList = ()
     """Enforce mode: the storage systems that keep data on the machines' disks. See docs/storage.md."""
+    volumes: VolumesList = ()
+    """Enforce mode: what protects the volumes that no `storage` entry covers. See docs/storage.md."""
     checks: Checks = ()
     """Enforce mode: health checks that must pass before each healthy machine is removed, and after the last machine is
     replaced. See docs/checks.md.

@@ -29,6 +29,7 @@ from workflows.site.run_values import OF_THE_SITE
 from workflows.site.shorthand import written_out
 from workflows.site.storage import require_no_overlap
 from workflows.site.storage_expansion import storage_hooks
+from workflows.site.volume_levels import require_valid_volumes
 from workflows.yamls.mistakes import mistakes
 
 
@@ -57,6 +58,7 @@ class Site(SiteKeys):
         require_enforce(self)
         require_no_overlap(self)
         require_valid_checks(self)
+        require_valid_volumes(self)
         require_valid_hooks(self)
         return self
 

@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from pydantic import AfterValidator, Field
+from pydantic import AfterValidator, Field, model_validator
 
 from guards.shared.preconditions import Probe, valid_waiver
 from workflows.site.forms import IMAGE, Name, Part
@@ -58,7 +58,23 @@ class Preconditions(ClusterPreconditions):
     The step pods must be able to reach the workload cluster.
     """
     local_volumes: bool = False
-    """Hold a machine that has a bound node-local volume which no `storage` entry covers. Needs `connect`."""
+    """Hold a machine that has a bound node-local volume which no `storage` entry covers. Also hold a rollout
+    for a known storage system on the machines that has neither an entry nor a check. Needs `connect`.
+    """
+    all_volumes: bool = False
+    """Hold a rollout until `storage` or `volumes` accounts for every bound volume that is not known to be external.
+    It turns on `localVolumes`.
+    """
+
+    @model_validator(mode="before")
+    @classmethod
+    def _all_volumes_include_the_local_ones(cls, keys: object) -> object:
+        if not isinstance(keys, dict) or keys.get("allVolumes", keys.get("all_volumes")) is not True:
+            return keys
+        key = "local_volumes" if "local_volumes" in keys else "localVolumes"
+        if keys.get(key) is False:
+            raise ValueError("allVolumes: true contradicts localVolumes: false; give both the same value")
+        return {key: True} | keys
 
     @property
     def probes(self) -> str:

@@ -3,11 +3,11 @@
 from datetime import timedelta
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.shared.durations import parse_duration
 from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
-from workflows.site.forms import DISKS, FORMS, STORAGE_KIND, Duration, Name, Part
+from workflows.site.forms import DISKS, FORMS, STORAGE_KIND, Duration, Name, Part, empty_if_blank
 
 
 def _usable_grace(text: str) -> str:
@@ -61,6 +61,9 @@ def _no_twins(listed: tuple[Storage, ...]) -> tuple[Storage, ...]:
 
 
 StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_no_twins)]
+ClusterStorageList = Annotated[
+    StorageList, BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Storage, ...] | None)
+]
 
 
 def entries_of(site: Any, cluster: Any) -> tuple[Entry, ...]:

@@ -79,3 +79,24 @@ def test_plan_lists_every_machine_that_will_be_held_and_refuses_nothing(monkeypa
     insights = of_cluster(look_ahead(live, asked)).insights
     assert [each.machine for each in insights if each.rule == "local-volume"] == ["w-2", "w-3"]
     assert [each for each in insights if each.level == "error"] == []
+
+
+LONGHORN = {"csi": {"driver": "driver.longhorn.io"}}
+
+
+def test_a_replicated_volume_without_an_entry_holds_the_first_machine_and_pages_once(monkeypatch):
+    with_volumes(monkeypatch).claim("data", LONGHORN)
+    lab = Live("cp", "w")
+    lab.run(600, **ON)
+    assert lab.removed == []
+    (page,) = lab.urgent
+    assert "`- {kind: longhorn, disks: wiped}`" in page.text
+    assert "capi-rollout install" in page.text
+
+
+def test_a_storage_system_that_appears_during_the_before_hook_prevents_the_permit(monkeypatch):
+    world, lab = with_volumes(monkeypatch), ProbingWithHooks("w", workers={"w": 1})
+    lab.during(BEFORE, world.claim, "late", LONGHORN)
+    lab.run(600, **ON)
+    assert len(lab.called(BEFORE)) == 1
+    assert lab.grants == []

@@ -16,7 +16,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import DISRUPTION_BUDGETS, Grant
+from guards.shared.workload_access import DISRUPTION_BUDGETS, EXTERNAL_CEPHS, Grant
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.steps import Call
 
@@ -163,6 +163,6 @@ class Account:
 
 
 def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
-    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS))
+    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS, *EXTERNAL_CEPHS))
     monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
     return world

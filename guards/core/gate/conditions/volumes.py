@@ -1,4 +1,4 @@
-"""The preconditions `local-volume` and `last-copy`. Unlike the others, they wait for the turn of the machine."""
+"""The preconditions about data. Unlike the others, they hold only a removal that could destroy some."""
 
 from collections.abc import Collection, Iterator
 
@@ -12,8 +12,8 @@ from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.shared.preconditions import PER_MACHINE, how_to_waive, is_waived, parse_probes
-from guards.shared.remedies import Risk, Step, inspection, new_run, safe, several
+from guards.shared.preconditions import PER_MACHINE, Probe, how_to_waive, is_waived, parse_probes
+from guards.shared.remedies import Purpose, Remedy, Risk, Step, inspection, new_run, safe, several
 
 MOST_NAMED = 10
 """How many claims a run names for one removal. Its waits are stored in the Lease."""
@@ -26,7 +26,9 @@ def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outc
     found: list[Outcome] = []
     for probe, (rule, *_) in PER_MACHINE.items() if names else ():
         if (results := poll.snapshot.probed.outcomes.get(probe)) is not None:
-            found += [each for each in results if each.pool == pool.reference and each.machine in ("", *names)]
+            found += [
+                each for each in results if each.pool == pool.reference and (not each.machine or each.machine in names)
+            ]
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.memory.observes:
             found.append(Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, f"{rule} has not been evaluated"))
     return found
@@ -71,10 +73,18 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
         if each.machine not in ("", *(m.name for m in removal.machines)):
             text += f"; the controller could pick {each.machine} instead"
             remedies += [several(f"make {removal} go first", (commands.mark(poll, m.name) for m in removal.machines))]
-        waive = Step(how_to_waive(each.rule, each.name)), Step("stop the run", commands.cli(poll, "stop"))
-        remedies += [new_run(commands.submit(poll), *waive, loss=Risk.DATA)]
-        urgent = failed and not (rebuilding and each.rule != "local-volume")
+        remedies.append(_next_run(poll, each))
+        urgent = failed and not (rebuilding and each.rule in PER_MACHINE[Probe.STORAGE])
         yield Wait(each.rule, text, key=f"{each.rule}/{each.name}", remedies=tuple(remedies), urgent=urgent)
     if more := found[MOST_NAMED:]:
         listing = inspection("list all the volumes", commands.cli(poll, "plan"))
         yield Wait(more[0].rule, f"{len(more)} more volumes", key="more", remedies=(listing,))
+
+
+def _next_run(poll: Poll, outcome: Outcome) -> Remedy:
+    """Return how to go on with a changed config file. The waiting run would keep its settings."""
+    stop = Step("stop the run", commands.cli(poll, "stop"))
+    if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
+        install = Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")
+        return Remedy("start a run", commands.submit(poll), Risk.NOTHING, (stop, install), Purpose.RERUN)
+    return new_run(commands.submit(poll), Step(how_to_waive(outcome.rule, outcome.name)), stop, loss=Risk.DATA)

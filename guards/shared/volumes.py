@@ -1,0 +1,41 @@
+"""The lines of `volumes` in `rollout.yaml`, as the steps receive them."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import cache
+
+from pydantic import TypeAdapter
+
+
+class Data(StrEnum):
+    """Why a run need not wait for the data of a volume."""
+
+    EXTERNAL = "external"
+    DISPOSABLE = "disposable"
+
+
+@dataclass(frozen=True, slots=True)
+class Declaration:
+    """What the user has stated about the volumes of a driver, of a StorageClass, or of both."""
+
+    driver: str | None = None
+    storage_class: str | None = None
+    """None selects any class, and an empty name the volumes without one."""
+    data: Data | None = None
+    check: str | None = None
+
+
+_DECLARATIONS = TypeAdapter(tuple[Declaration, ...], config={"defer_build": True})
+
+
+def encode_volumes(declarations: Iterable[Declaration]) -> str:
+    """Return the run parameter `volumes`."""
+    listed = tuple(declarations)
+    return _DECLARATIONS.dump_json(listed, exclude_none=True).decode() if listed else ""
+
+
+@cache
+def parse_volumes(text: str) -> tuple[Declaration, ...]:
+    """Parse the run parameter `volumes`. Raises ValueError."""
+    return _DECLARATIONS.validate_json(text) if text else ()

@@ -1,0 +1,51 @@
+"""`init`, `connect` and `doctor` ask the same about volumes, and each printed line answers it."""
+
+import json
+
+import pytest
+
+from tests.support.connect.clusters import item
+from tests.support.connect.sites import check
+from tests.support.connect.volumes import NFS, paste, printed_lines, volume
+from tests.support.storage.cloudnativepg import on
+from tests.workflows.connect.test_detect import init as init
+
+pytestmark = pytest.mark.thorough
+
+
+def doctor_row(world):
+    (row,) = [
+        row for row in json.loads(world.run("doctor", "-o", "json").stdout)["checks"] if row["check"] == "volumes"
+    ]
+    return row
+
+
+@pytest.mark.parametrize(
+    ("unguarded", "choice"),
+    [
+        (volume("a", **NFS), 0),
+        (volume("a", "ceph.rbd.csi.ceph.com"), 0),
+        (volume("a", local={}, storageClassName="2024", **on("host-1")), -1),
+        (volume("a", local={}, **on("host-1")), -1),
+    ],
+    ids=["external", "entry", "class", "no class"],
+)
+def test_a_printed_line_works_in_the_file_that_init_wrote(init, unguarded, choice):
+    init.workload.put(unguarded, item("v1", "Namespace", "ceph"))
+    lines = printed_lines(init.run("init").stderr)
+    assert printed_lines(init.connect().stderr) == lines
+    row = doctor_row(init)
+    assert row["result"] == "bad"
+    assert printed_lines(row["next"]) == lines
+    paste(init.folder / "rollout.yaml", *lines[choice])
+    assert doctor_row(init)["result"] == "good"
+
+
+def test_doctor_passes_no_volumes_unread_and_only_warns_where_a_run_does(world):
+    world.workload.put(volume("a", "driver.longhorn.io"))
+    world.configure(preconditions={"localVolumes": True})
+    assert doctor_row(world)["result"] == "unknown"
+    world.connect()
+    assert doctor_row(world)["result"] == "bad"
+    world.configure(preconditions={"localVolumes": True}, checks=[check("Node")])
+    assert doctor_row(world)["result"] == "unknown"

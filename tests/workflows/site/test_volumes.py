@@ -1,0 +1,56 @@
+"""The keys `volumes` and `preconditions.allVolumes`."""
+
+import pytest
+import yaml
+
+from guards.flags import read_site_values
+from guards.shared.volumes import Data, Declaration, parse_volumes
+from tests.support.connect.sites import cluster, config
+from workflows.manifests.settings_text import as_yaml
+from workflows.site import SiteError, load
+
+NFS = {"driver": "nfs", "data": "external"}
+GUARDED = {"driver": "nfs", "check": "copies"}
+CHECKS = [{"name": "copies", "prometheus": {"url": "https://prometheus.test", "query": "up == bool 1"}}]
+
+
+def loaded(folder, **keys):
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(config(**{"preconditions": {"allVolumes": True}} | keys)))
+    return load(folder / "rollout.yaml")
+
+
+def test_all_volumes_turns_the_probe_on(tmp_path):
+    values = loaded(tmp_path).parameters_of("default", "homelab")
+    assert values["preconditions"] == "localVolumes"
+    assert values["allVolumes"] == "true"
+
+
+def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones(tmp_path):
+    lines = [NFS | {"data": "disposable"}, {"storageClass": "", "data": "external"}]
+    site = loaded(tmp_path, volumes=[NFS], clusters=[cluster(volumes=lines), cluster() | {"name": "lab"}])
+    exported = read_site_values(as_yaml({listed.name: site.own_parameters(listed) for listed in site.clusters}))
+    assert parse_volumes(exported["lab"]["volumes"]) == (Declaration("nfs", None, Data.EXTERNAL),)
+    expected = Declaration("nfs", None, Data.DISPOSABLE), Declaration(None, "", Data.EXTERNAL)
+    assert parse_volumes(exported["homelab"]["volumes"]) == expected
+
+
+@pytest.mark.parametrize(
+    ("keys", "named"),
+    [
+        ({"volumes": [{"data": "external"}]}, "driver, storageClass or both"),
+        ({"volumes": [{"driver": "nfs"}]}, "exactly one"),
+        ({"volumes": [NFS | GUARDED], "checks": CHECKS}, "exactly one"),
+        ({"volumes": [NFS | {"data": "safe"}]}, "disposable"),
+        ({"volumes": [NFS | {"driver": "*"}]}, "whole name"),
+        ({"volumes": [NFS, NFS]}, "more than once"),
+        ({"volumes": [GUARDED]}, "check copies"),
+        ({"volumes": [GUARDED], "clusters": [cluster(checks=CHECKS), cluster() | {"name": "lab"}]}, "cluster lab"),
+        ({"volumes": [GUARDED], "clusters": [cluster(workers=[{"name": "w", "checks": CHECKS}])]}, "from its pool"),
+        ({"volumes": [NFS], "preconditions": {}}, "allVolumes"),
+        ({"clusters": [cluster(enforce=False, volumes=[NFS])]}, "needs enforce"),
+        ({"preconditions": {"allVolumes": True, "localVolumes": False}}, "contradicts"),
+    ],
+)
+def test_a_line_that_would_protect_nothing_is_an_error(tmp_path, keys, named):
+    with pytest.raises(SiteError, match=named):
+        loaded(tmp_path, **keys)

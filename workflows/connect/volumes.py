@@ -1,0 +1,65 @@
+"""Ask a run's questions about volumes from the config file alone, as if every machine were to be replaced."""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from guards.flags import read_parameters
+from guards.kube.api.client import Client
+from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from guards.shared.preconditions import is_waived
+from guards.shared.remedies import Remedy
+from guards.storage.copies import copies_of
+from guards.storage.unguarded import advice
+from guards.storage.unguarded.decision import RULE, Policy, holds
+from guards.storage.unguarded.reading import read_unguarded
+from workflows.site import Cluster, Site
+
+OF_A_NEW_CONFIG = Policy(local_volumes=True, all_volumes=True)
+_PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "checks", "waive")
+
+
+@dataclass(frozen=True, slots=True)
+class Unanswered:
+    text: str
+    answers: tuple[Remedy, ...]
+    holds: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    questions: tuple[Unanswered, ...] = ()
+    claims: tuple[str, ...] = ()
+    """The claims with a node-local volume that is in no question, and holds only its own machine."""
+
+
+def policy_of(site: Site, cluster: Cluster) -> Policy:
+    """It is read from the exported parameters, so that it cannot differ from that of a run."""
+    values = {name: value for name, value in site.own_parameters(cluster).items() if name in _PARAMETERS}
+    return Policy.of(read_parameters({"clusterName": cluster.name} | values))
+
+
+def pools_of(cluster: Cluster) -> list[str]:
+    """Return the keys of the pools. If the config file lists no workers, one key stands for all of them."""
+    workers = [pool_key(Scope.WORKERS, pool.name) for pool in cluster.workers]
+    return [Scope.CONTROL_PLANE, *(workers or [Scope.WORKERS])]
+
+
+def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
+    """Return what is neither accounted for nor waived. Raises KubeError."""
+    result = read_unguarded(workload, policy)
+    if result.local and policy.entries:  # only then is it worth asking the storage systems
+        covered = frozenset[str]().union(*(copies_of(entry, workload).covered for entry in policy.entries))
+        result = read_unguarded(workload, policy, covered)
+    questions = []
+    for question in result.questions:
+        if not is_waived(policy.waivers, RULE, question.name):
+            is_held = holds(question, policy, pools)
+            effect = "Runs wait before the first machine" if is_held else "Runs do not wait for that"
+            if not policy.local_volumes:
+                effect += " until you set preconditions.allVolumes: true"
+            text = f"{advice.cause(question)}. {effect} [{RULE}]"
+            questions.append(Unanswered(text, advice.answers(question, policy), is_held))
+    claims = [bound.volume.claim for bound in result.local_outside(result.questions, policy)]
+    unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
+    return Survey(tuple(questions), tuple(unwaived))

@@ -1,0 +1,30 @@
+"""Check that rollout.yaml accounts for every bound volume."""
+
+from collections.abc import Iterator
+
+from workflows.connect.detect import local_claims_note
+from workflows.connect.volumes import Survey
+from workflows.doctor.facts import Facts
+from workflows.doctor.rows import Mark, Row, good, unknown
+
+
+def accounted(facts: Facts) -> Iterator[Row]:
+    for cluster, survey in facts.volumes.items():
+        if isinstance(survey, str):
+            seen = f"{cluster}: its volumes could not be read from this machine: {survey}"
+            yield unknown(seen, f"capi-rollout drill --cluster {cluster}")
+        else:
+            yield from _rows(cluster, survey)
+    if not facts.volumes:
+        yield good("not enabled: runs read no volumes without enforce and preconditions.allVolumes")
+
+
+def _rows(cluster: str, survey: Survey) -> Iterator[Row]:
+    for question in survey.questions:
+        lines = "; or ".join(answer.text for answer in question.answers)
+        mark = Mark.BAD if question.holds else Mark.UNKNOWN
+        yield Row(mark, f"{cluster}: {question.text}", f"{lines}; then run `capi-rollout install`")
+    if survey.claims:
+        yield unknown(f"{cluster}: {local_claims_note(survey.claims, held=True)}")
+    if survey == Survey():
+        yield good(f"{cluster}: every bound volume is accounted for")

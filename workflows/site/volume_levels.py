@@ -1,0 +1,27 @@
+"""Which lines of `volumes` apply to a cluster, and whether they fit the rest of the config file."""
+
+from guards.shared.text import did_you_mean
+from guards.shared.volumes import Declaration
+from workflows.site.clusters import Cluster
+from workflows.site.keys import SiteKeys
+
+
+def declarations_of(site: SiteKeys, cluster: Cluster) -> tuple[Declaration, ...]:
+    """Return a cluster's lines: the top-level ones, replaced or extended by its own."""
+    by_selector = {(line.driver, line.storage_class): line.spec() for line in (*site.volumes, *cluster.volumes)}
+    return tuple(by_selector.values())
+
+
+def require_valid_volumes(site: SiteKeys) -> None:
+    """Raise ValueError for a line that no run would read, or whose check would not hold every machine."""
+    for cluster in site.enforced:
+        checks = [check.name for check in (*site.checks, *cluster.checks)]
+        for declaration in declarations_of(site, cluster):
+            if not site.preconditions.local_volumes:
+                raise ValueError("volumes: runs read no volumes without preconditions.allVolumes: true; add that key")
+            if declaration.check and declaration.check not in checks:
+                advice = did_you_mean(declaration.check, checks) or "; add it there, or move it there from its pool"
+                raise ValueError(
+                    f"cluster {cluster.name}: volumes names the check {declaration.check}, which is neither in the "
+                    f"top-level checks nor in the cluster's{advice}"
+                )

@@ -1,0 +1,49 @@
+"""The `volumes` of the config file. Attribute docstrings become the schema and the reference page."""
+
+from typing import Annotated
+
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
+
+from guards.shared.volumes import Data, Declaration
+from workflows.site.forms import DRIVER, STORAGE_CLASS, VOLUME_DATA, Name, Part, empty_if_blank
+
+
+class Volumes(Part):
+    """What protects the volumes of a driver or StorageClass that no `storage` entry covers."""
+
+    driver: Annotated[str, Field(pattern=DRIVER)] | None = None
+    """A CSI driver, or the source field of a PersistentVolume, such as `nfs`, `iscsi` or `local`."""
+    storage_class: Annotated[str, Field(pattern=STORAGE_CLASS)] | None = None
+    """A StorageClass, or `""` for the volumes without one. Set this, `driver` or both."""
+    data: Annotated[str, Field(pattern=VOLUME_DATA)] | None = None
+    """`external` if the data lives outside the machines, or `disposable` if it may be lost. Set this or `check`."""
+    check: Name | None = None
+    """The check that fails until the data has all its copies. It must be at the top level or on the cluster."""
+
+    @model_validator(mode="after")
+    def _selects_and_answers(self) -> "Volumes":
+        if self.driver is None and self.storage_class is None:
+            raise ValueError("expected driver, storageClass or both (docs/storage.md)")
+        if (self.data is None) == (self.check is None):
+            raise ValueError("expected exactly one of data: external, data: disposable and check: NAME")
+        return self
+
+    def spec(self) -> Declaration:
+        return Declaration(self.driver, self.storage_class, Data(self.data) if self.data else None, self.check)
+
+
+def _no_twins(lines: tuple[Volumes, ...]) -> tuple[Volumes, ...]:
+    selectors = set()
+    for line in lines:
+        if (line.driver, line.storage_class) in selectors:
+            raise ValueError(f"{line.driver or line.storage_class!r} is listed more than once; keep one line")
+        selectors.add((line.driver, line.storage_class))
+    return lines
+
+
+VolumesList = Annotated[
+    tuple[Volumes, ...],
+    Field(strict=False),
+    AfterValidator(_no_twins),
+    BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Volumes, ...] | None),
+]
