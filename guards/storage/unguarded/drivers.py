@@ -72,10 +72,10 @@ def backend_of(source: Source, node_addresses: Set[str], external_cephs: Set[str
 
 def _ceph(source: Source, prefix: str, external_cephs: Set[str]) -> Backend:
     """The prefix is the namespace of Rook's operator, which can serve several CephClusters, so it is the last guess."""
-    if not prefix:  # Ceph's own driver, without Rook
-        return Backend(source.driver, Place.UNKNOWN)
     # Rook's cluster ID is the CephCluster's namespace, except for a RADOS namespace or a subvolume group.
     named = "" if _GENERATED_ID.fullmatch(source.cluster_id) else source.cluster_id
+    if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
+        return Backend(source.driver, Place.UNKNOWN, StorageKind.ROOK if named else None, named)
     namespace = named or source.secret_namespace or prefix
     place = Place.EXTERNAL if namespace in external_cephs else Place.MACHINES
     return Backend(source.driver, place, StorageKind.ROOK, namespace)

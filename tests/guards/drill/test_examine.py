@@ -19,6 +19,7 @@ from guards.output.journal import Journal
 from guards.probes.context import Tools
 from guards.simulator import Simulation
 from tests.support.status.world import parameters, poller
+from tests.support.storage.cloudnativepg import World, serve
 
 WORKERS = "homelab-workers"
 
@@ -132,3 +133,11 @@ def test_hook_outside_the_scope_is_not_tried(cluster: Simulation) -> None:
 @pytest.mark.parametrize(("stored", "items"), [(None, []), (b"not a kubeconfig", ["heartbeats"])])
 def test_heartbeats_are_tried_only_if_the_cluster_is_connected(stored: Any, items: list[str]) -> None:
     assert list(evaluations(parameters(enforce="true"), None, lambda *_: stored)) == items  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(("all_volumes", "result"), [("true", "bad"), ("false", "good")])
+def test_a_question_about_volumes_is_listed_once_and_fails_only_if_it_holds(cluster, monkeypatch, all_volumes, result):
+    serve(World(), monkeypatch).claim("data", {"nfs": {"server": "nas.example.org"}})
+    rows, _ = drill(cluster, preconditions="localVolumes", allVolumes=all_volumes)
+    assert rows["precondition localVolumes"].result == result
+    assert rows["precondition localVolumes"].seen.count('- {driver: "nfs", data: external}') == 1

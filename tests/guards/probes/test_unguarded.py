@@ -166,8 +166,9 @@ def test_a_database_entry_covers_its_local_volumes_but_not_a_storage_system_belo
         csi(ROOK, clusterID="second")["csi"],
         csi(ROOK, clusterID="0f" * 16)["csi"] | {"nodeStageSecretRef": {"namespace": "second"}},
         {"driver": "second.rbd.csi.ceph.com"},
+        csi("rbd.csi.ceph.com", clusterID="second")["csi"],
     ],
-    ids=["cluster ID", "RADOS namespace", "prefix"],
+    ids=["cluster ID", "RADOS namespace", "prefix", "no prefix"],
 )
 def test_a_rook_entry_covers_only_the_ceph_of_its_namespace(world, source):
     world.claim("data", {"csi": source})

@@ -134,7 +134,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         lambda d: d.update(holidays=[]),
         "holidays: unknown key, expected one of argo, image, clusters, enforce, preconditions, "
         "hosts, protect, clusterApiUser, soak, "
-        "approval, storage, checks, hooks, tryHooks, "
+        "approval, storage, volumes, checks, hooks, tryHooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "
         "remediation, notify, events, windows, bundle, backstop, serviceAccounts, customize, monitoring, "
