@@ -6,6 +6,7 @@ from itertools import takewhile
 from guards.judge.findings import Finding, Level, Rule
 from guards.judge.successor import Successor
 from guards.judge.talos import checks, readers
+from guards.judge.talos.machine_type import wrong_machine_type
 from guards.judge.talos.rendering import Rendering
 from guards.judge.talos.reporting import SIDERO_TEMPLATE, Check, for_each_server
 from guards.judge.talos.validation import validated
@@ -13,6 +14,7 @@ from guards.judge.talos.validation import validated
 _BUILT_IN: tuple[Check, ...] = (
     checks.unusable_spec,
     checks.malformed_patch,
+    wrong_machine_type,
     checks.json6902_on_several_documents,
     checks.conflicting_documents,
     checks.hostname_beside_auto,

@@ -80,6 +80,7 @@ COMMITS = (
     Commit("kubernetes_image", version="v1.34.2-withdrawn", seen_by=RUN),
     Commit("kubernetes_image", talos=kubelet("Not/Valid")),
     *(Commit(rule, talos=spec) for rule, spec in FAILING.items()),
+    Commit("wrong_machine_type", talos=strategic("machine: {type: init}")),
     Commit("too_new_for_the_provider", talos=strategic(LINK, talos="v1.11"), seen_by=FILES),
     Commit("rejected_by_talosctl", talos=strategic("machine: {nodeLabels: {a: refused}}")),
     Commit("no_install_disk", "warning", operations(("add", "/machine/install", {"wipe": True}))),
