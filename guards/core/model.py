@@ -14,7 +14,7 @@ from guards.core.permits import Gate
 from guards.core.readings import Reading
 from guards.parameters import Role, Scope
 from guards.shared.check_specs import Check
-from guards.shared.naming import HOLD_ANNOTATION
+from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Boot, Deletion
 from guards.shared.values import Ready as Ready
 from guards.shared.values import Reference as Reference
@@ -78,6 +78,8 @@ class MachineFacts:
     Examples: an operator has annotated it to skip remediation, a MachineHealthCheck is already remediating it, or its
     Node is Ready.
     """
+    skips_remediation: bool = False
+    """Whether the Machine has Cluster API's `skip-remediation` annotation, with any value."""
     version: str = ""
     """The Kubernetes version in the Machine's spec. Empty if unset."""
     goes_first: bool = False
@@ -169,6 +171,12 @@ class Machine(MachineFacts):
     """
     machine_set: str = ""
     """UID of the MachineSet that owns it; empty if none does."""
+
+    @property
+    def maintenance_marks(self) -> tuple[str, ...]:
+        """The annotations with which an operator has asked to leave this machine alone."""
+        marks = (SKIP_REMEDIATION,) if self.skips_remediation else ()
+        return (*marks, PAUSED_ANNOTATION) if self.paused else marks
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,7 +83,8 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
         poll = reader(client, where).poll().poll
         snapshot = poll.snapshot
         chosen = selected(snapshot, pool or ())
-        found = {each: pause.pauses(client, snapshot, each) for each in snapshot.pools if each.paused}
+        paused = [each for each in snapshot.pools if each.paused or any(m.paused for m in snapshot.machines_in(each))]
+        found = {each: pause.pauses(client, snapshot, each) for each in paused}
         braked = {each: own for each, pauses in found.items() if (own := [one for one in pauses if one.by])}
         for each in chosen:
             for line in _left_paused(snapshot, each, found.get(each, [])):

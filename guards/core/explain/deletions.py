@@ -125,7 +125,8 @@ def _node(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[
 
 def _paused(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     what = f"Machine {machine.name}" if machine.paused else f"Cluster {poll.snapshot.cluster.name}"
-    return f"the paused {what}", [safe(f"resume {what} once the reason for its pause is gone")]
+    command = commands.end_maintenance(poll, machine).command if machine.paused else ""
+    return f"the paused {what}", [safe(f"resume {what} once the reason for its pause is gone", command)]
 
 
 def _unknown(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:

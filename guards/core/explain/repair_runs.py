@@ -66,7 +66,7 @@ def _attempts(poll: Poll, base: Attempt, named: Sequence[str]) -> Iterator[Attem
     """Yield the attempts that work. Those that need a commit to the template or undo a scale-down come second."""
     pool = base.pool
     down = [m for m in living(poll.snapshot.machines_in(pool)) if is_down(m, poll) and not m.leaving]
-    down = [m for m in down if not is_starting(poll, m)]
+    down = [m for m in down if not is_starting(poll, m) and not m.maintenance_marks]
     blocked = any(each.outdated and each.replicas for each in pool.sets) and not all(m.outdated for m in down)
     undoable = max(_surplus(poll, pool), 0) if pool.scope is Scope.WORKERS else 0
     for added, outdates in product(sorted({0, undoable}), sorted({False, blocked})):

@@ -40,6 +40,8 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
         successor, pool = successor_of(poll, record), pool_of(poll, record)
         if successor is None or pool is None or pool.exempt or not (record.was_ready and record.gone_at):
             continue
+        if successor.maintenance_marks:
+            continue
         if not any(what_else_is_missing(poll, successor)):
             found.append(_retry(poll, record, pool, successor, active=active))
             continue

@@ -85,6 +85,8 @@ def override(poll: Poll, machine: Machine) -> str:
 
 def overriding(poll: Poll, machine: Machine, text: str) -> Remedy:
     """Return the remedy that overrides the gate for one machine. `text` must say what that skips."""
+    if machine.maintenance_marks:
+        return end_maintenance(poll, machine)
     return Remedy(text, override(poll, machine), loss_of_removing(machine))
 
 
@@ -108,6 +110,13 @@ def check_cluster(poll: Poll) -> Remedy:
 def lift_hold(poll: Poll) -> Remedy:
     command = kubectl(poll, f"annotate cluster {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
     return safe("remove the hold annotation", command)
+
+
+def end_maintenance(poll: Poll, machine: Machine) -> Remedy:
+    """Return the remedy that removes a Machine's marks. Without them, a machine that is still down counts as broken."""
+    marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_marks)
+    text = f"end the maintenance of {machine.name} once the work is done and its Node is Ready"
+    return safe(text, kubectl(poll, f"annotate machine {machine.name} {marks}"))
 
 
 def nudge(poll: Poll, pool: Pool) -> str:

@@ -161,6 +161,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         shows_pause=pause.status is Ready.TRUE,
         requirements_since=max(filter(None, transitions), default=None),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
+        skips_remediation=annotation(item, SKIP_REMEDIATION) is not None,
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
         failing=any(condition(item, where, kind).status is Ready.FALSE for kind in _DELETION_HEALTH),

@@ -155,6 +155,7 @@ def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """
     named = poll.parameters.repair_machines
     allowed = [m for m in candidates(poll, pool, removal) if m.name in named or not why_named(poll, m)]
+    allowed = [m for m in allowed if not m.maintenance_marks]
     allowed = [m for m in allowed if is_empty(poll, m)] or allowed
     return [m for m in allowed if loss_of(poll, m) <= Loss.DEGRADED] or allowed
 

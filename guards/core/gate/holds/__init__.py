@@ -7,6 +7,7 @@ second.
 
 from collections.abc import Iterator, Mapping
 
+from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue
 from guards.core.gate.conditions.repairs import needs_a_name, repair_holds
@@ -30,6 +31,10 @@ def _of_a_repair_run(request: Request) -> Iterator[Finding]:
     earlier = [removal for _, removal in request.allowed_ahead if removal.machines]
     if request.removal.machines and earlier:
         yield Finding("order", f"{earlier[0]} goes first")
+
+
+def _under_maintenance(request: Request) -> Iterator[Finding]:
+    return maintenance_holds(request.poll, request.pool, request.removal)
 
 
 def _no_successor(request: Request) -> Iterator[Finding]:
@@ -60,6 +65,7 @@ FIRST: tuple[Hold, ...] = (
     not_ours_to_permit,
     stopped_by_operator,
     health_unknown,
+    _under_maintenance,
     _of_a_repair_run,
     quorum,
     no_longer_free,

@@ -1,0 +1,88 @@
+"""Leave a host alone while an operator has marked its Machine (`Machine.maintenance_marks`).
+
+The mark withholds permits and excuses nothing: a marked machine that is down counts against the budget like any other.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Removal, could_go
+from guards.core.model import Machine, Pool
+from guards.core.permits import MACHINE_SET
+from guards.core.poll import Poll, is_available
+from guards.core.verdict import Finding
+from guards.core.wording import are, names
+from guards.parameters import BudgetScope, Scope
+from guards.shared.remedies import several
+
+MOST_REMEDIES = 3
+"""How many machines of one finding get a command, which keeps a message within Argo's limit."""
+
+
+def marked(machines: Iterable[Machine]) -> list[Machine]:
+    """Return the machines under maintenance. A mark cannot stop a removal that has begun."""
+    return [machine for machine in living(machines) if machine.maintenance_marks and not machine.leaving]
+
+
+def under_maintenance(poll: Poll, machines: Sequence[Machine]) -> Finding:
+    """Return the finding that names these marked machines, with the commands that end their maintenance."""
+    ways = tuple(commands.end_maintenance(poll, machine) for machine in machines[:MOST_REMEDIES])
+    return Finding("maintenance", f"{are(machines)} marked for maintenance", remedies=ways)
+
+
+def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
+    """Return the marked machines that forbid this removal."""
+    if not removal.machines:
+        return []
+    # A marked member may be switched off at any moment, and etcd cannot spare a second one.
+    costs_a_vote = pool.scope is Scope.CONTROL_PLANE and not removal.only_unavailable
+    machines = []
+    for machine in marked(poll.snapshot.machines):
+        is_needed = costs_a_vote and machine.scope is Scope.CONTROL_PLANE
+        if is_needed or _may_take(removal, machine) or _may_be_off_unseen(poll, pool, machine):
+            machines.append(machine)
+    return machines
+
+
+def _may_take(removal: Removal, machine: Machine) -> bool:
+    """A worker's permit names only the MachineSet, which may prefer a marked machine as soon as its host is off."""
+    if machine in removal.machines:
+        return True
+    if removal.permit.kind != MACHINE_SET or machine.machine_set != removal.permit.uid:
+        return False
+    is_outranked = not machine.goes_first and all(expected.goes_first for expected in removal.machines)
+    return not is_outranked
+
+
+def _may_be_off_unseen(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """A paused Machine stays Ready when its host is off, so no removal may rely on it, in whichever scope it is."""
+    if not machine.paused:
+        return False
+    if machine.scope is Scope.CONTROL_PLANE:
+        return True
+    if any(parked.name == machine.pool and parked.is_paused for parked in poll.parked):
+        return False  # its whole pool is paused, so that the others can roll
+    return pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
+
+
+def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Withhold a permit that could take a marked machine, whatever the state of that machine and the kind of run."""
+    if machines := in_the_way(poll, pool, removal):
+        finding = under_maintenance(poll, machines)
+        only_rivals = not any(machine.paused or machine in removal.machines for machine in machines)
+        if pool.scope is Scope.WORKERS and only_rivals:
+            finding = _with_way_around(poll, finding, removal, machines)
+        yield finding
+    for machine in could_go(poll, pool, removal):
+        # Its host may be back, while its conditions still show the outage during which it was paused.
+        if machine.shows_pause and not machine.paused and not is_available(machine):
+            yield Finding("paused", f"Cluster API has not updated the status of {machine.name} since it was paused")
+
+
+def _with_way_around(poll: Poll, finding: Finding, removal: Removal, rivals: Sequence[Machine]) -> Finding:
+    steps = [commands.mark(poll, machine.name) for machine in removal.machines if not machine.goes_first]
+    steps += [commands.unmark(poll, rival.name) for rival in rivals if rival.goes_first]
+    text = f"{finding.text}, and the controller could remove {names(rivals)} instead"
+    return replace(finding, text=text, remedies=(*finding.remedies, several(f"make {removal} go first", steps)))

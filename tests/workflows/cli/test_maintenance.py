@@ -1,0 +1,41 @@
+"""What the commands print about a Machine that an operator has marked."""
+
+import pytest
+
+from guards.shared.naming import PAUSED_ANNOTATION, SKIP_REMEDIATION
+from guards.simulator import faults
+from tests.support.cli.enforced import CP, FIRST, commands_in
+
+pytestmark = pytest.mark.thorough
+
+
+def switch_off(lab, pool, annotation):
+    name = lab.person.machines(lab.person.pool(pool))[0].name
+    faults.annotate(lab.person, name, annotation)
+    faults.power_loss(lab.person, name)
+    lab.person.advance(3600)
+    return name
+
+
+@pytest.mark.parametrize("is_outdated", [False, True])
+@pytest.mark.parametrize(
+    ("pool", "annotation"), [(CP, SKIP_REMEDIATION), (FIRST, SKIP_REMEDIATION), (FIRST, PAUSED_ANNOTATION)]
+)
+def test_explain_offers_to_end_the_maintenance_and_no_removal(lab, pool, annotation, is_outdated):
+    if is_outdated:
+        lab.commit(pool)
+    name = switch_off(lab, pool, annotation)
+    text = lab.cli("explain").stdout
+    assert f"kubectl -n default annotate machine {name} {annotation}-" in commands_in(text)
+    assert [words for words in ("delete machine", "delete-machine", "gate open", "deadlock") if words in text] == []
+
+
+def test_release_prints_the_command_for_a_machine_that_was_paused_by_hand(lab):
+    name = switch_off(lab, FIRST, PAUSED_ANNOTATION)
+    assert f"annotate machine {name} {PAUSED_ANNOTATION}-" in lab.cli("release", "--yes").stdout
+
+
+def test_override_warns_of_the_mark(lab):
+    lab.commit(FIRST)
+    name = switch_off(lab, FIRST, SKIP_REMEDIATION)
+    assert "[maintenance]" in lab.cli("gate", "open", "--machine", name, "--reason", "x", "--dry-run").output
