@@ -57,7 +57,7 @@ def found(folder: Path, objects: list[Spec]) -> set[tuple[str, str]]:
         ("v1.12", ({"strategicPatches": [yaml.safe_dump(OPERATIONS)]}, {}, {}), "TalosControlPlane"),
         ("v1.12", (JSON6902 | ONE_DOCUMENT, {}, {}), "TalosControlPlane"),
         ("v1.12", ({"configPatches": []}, {}, {}), None),
-        ("v1.12", (JSON6902 | {"generateType": "none", "data": "machine: {}"}, {}, {}), None),
+        ("v1.12", (JSON6902 | {"generateType": "none", "data": "machine: {type: controlplane}"}, {}, {}), None),
         ("v1.12", ({}, JSON6902, {}), "ServerClass"),
         ("v1.12", ({}, {}, JSON6902), "Server"),
         ("v1.12", (ONE_DOCUMENT, JSON6902, JSON6902), None),
