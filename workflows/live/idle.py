@@ -17,6 +17,7 @@ from guards.core.replacements import Replacement
 from guards.core.rollout.rules.budget import violations
 from guards.core.rollout.rules.deadlock import IDLE
 from guards.core.rollout.rules.requirements import configuration
+from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.verdict import Decision, Finding
 from guards.core.wording import few
 from guards.exits import Exit
@@ -72,6 +73,8 @@ def _would_deadlock(now: Situation) -> bool:
     changes = (pool.changed_at for pool in poll.snapshot.pools if pool.changed_at)
     settled = all(poll.snapshot.server_time - at >= IDLE.period for at in changes)
     waiting = _awaits_a_run(now) and not any(t.allowed or t.waits for t in plan(poll))
+    if any(maintenance_waits(poll, step) for step in poll.scopes):
+        return False
     return settled and waiting and any(IDLE.seen(poll)) and not next_refusals(now)
 
 
