@@ -18,7 +18,7 @@ RuleId = Literal[
     "unused-permit",
     "in-place", "update-failed", "R-hook", "drain", "etcd-hook",
     "quorum-hold", "unserved-hook", "stuck-deletion",
-    "soak", "no-window", "maintenance",
+    "soak", "no-window", "maintenance", "no-effect",
     "check", "heartbeat", "downtime", "recovery",
     "approval",
     "repair", "repair-after", "retry",
@@ -249,6 +249,7 @@ REMARKS = {
     "quorum-hold": Rule("the provider holds a deletion without limit, because too few other etcd members are healthy"),
     "unserved-hook": Rule("a drained control-plane machine waits at the etcd hook, and the provider is not serving it"),
     "stuck-deletion": Rule("a Machine has been deleting for `stuckAfter`, or for its timeout if that is shorter"),
+    "no-effect": Rule("a machine, pool or waiver that the run's parameters name matches nothing that it can act on"),
     "note": Rule("a warning about the objects that the run reads"),
     "act": Rule("a remediation action and its outcome"),
 }

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
+from guards.core.explain.no_effect import unknown_pools, unused_waivers
 from guards.core.gate.conditions.heartbeats import heartbeats_to_succeed
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
@@ -52,6 +53,9 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
         if result.decision is Decision.CONVERGED:
             awaited = next((Finding("", each.reason) for each in heartbeats_to_succeed(poll)), None)
         if not awaited:
+            if result.decision is not Decision.ROLL:  # otherwise the next step logs them
+                for finding in (*unknown_pools(poll), *unused_waivers(poll)):
+                    environment.journal.say(poll.now, str(finding))
             call = trial_call(poll.snapshot, parameters, drill=False) if parameters.enforce else ""
             environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
             return _with_live_gate(environment, poll, result)

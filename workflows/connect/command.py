@@ -9,7 +9,8 @@ import typer
 from guards.exits import Exit
 from workflows.pause.command import Yes
 from workflows.terminal.confirm import confirm
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
+from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
+from workflows.terminal.no_effect import no_effect
 from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, SiteFile, load_site, management_cluster
 from workflows.terminal.target import resolve
 from workflows.yamls.header import was_exported_by_a_program
@@ -80,6 +81,14 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
     request = Request.of(of, resolve(of, namespace, {key: each for key, each in given.items() if each}), undo=undo)
     request = replace(request, may_lack_hooks=was_exported_by_a_program((site or SITE).parent))
     if print_only:
+        warn(
+            no_effect(
+                "with --print",
+                workload_kubeconfig=workload_kubeconfig,
+                workload_context=workload_context,
+                server=server,
+            )
+        )
         _print(request.accounts, output)
         return
     access = workload_access(kubeconfig, workload_kubeconfig, workload_context)

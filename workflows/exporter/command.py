@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
+from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
+from workflows.terminal.no_effect import no_effect
 from workflows.terminal.options import SITE, load_site
 
 if TYPE_CHECKING:
@@ -41,6 +42,8 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     Talos patches are validated offline with talosctl, if it is on PATH.
     The files of `python` hooks and of `customize` are imported, and so executed, also with --check and --diff.
     """
+    if output is not Output.TABLE:
+        warn(no_effect(f"beyond --check with -o {output}", diff=diff))
     found = export_files(load_site(site, for_export=True), site.parent, check=check or diff, image=image, only=only)
     rows = [{"path": str(change.path), "change": change.verb} for change in found.changes]
     todos = [

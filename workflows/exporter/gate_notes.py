@@ -8,6 +8,7 @@ from pathlib import Path
 from guards.shared.naming import policy_name
 from guards.shared.text import did_you_mean
 from workflows.exporter.changes import Change
+from workflows.exporter.no_effect import settings_without_effect
 from workflows.exporter.overlay import ROOT
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
@@ -40,6 +41,7 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
                 yield f"{effect.format(names)} {undo} Unless your GitOps tool prunes: {delete}"
     yield from _unknown_workers(site)
     yield from _misspelt_exemptions(site)
+    yield from settings_without_effect(site)
 
 
 def crd_first(root: Path) -> str:

@@ -10,7 +10,8 @@ from guards import __version__
 from guards.exits import Exit
 from guards.kube.access import INFRASTRUCTURE, infrastructure_kind
 from workflows.terminal.confirm import is_interactive
-from workflows.terminal.console import Problem, reported, say
+from workflows.terminal.console import Problem, reported, say, warn
+from workflows.terminal.no_effect import no_effect
 from workflows.terminal.options import (
     ARGO_NAMESPACE,
     SITE,
@@ -75,6 +76,14 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
     if machines is None and provider is not None:
         raise Problem(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
+    if machines is None:
+        warn(
+            no_effect(
+                "without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=cluster_namespace != "default"
+            )
+        )
+    else:
+        warn(no_effect("with --machines, which works offline", kubeconfig=kubeconfig, context=context))
     step_image, upgrades = _image(image), ""
     if machines is not None:
         runs, chosen = found.Runs(namespace or ARGO_NAMESPACE), [_given(cluster, cluster_namespace, machines, provider)]

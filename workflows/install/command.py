@@ -11,7 +11,8 @@ from workflows.connect.command import Server, WorkloadContext, WorkloadKubeconfi
 from workflows.doctor.command import coloured
 from workflows.init.command import StepImage
 from workflows.pause.command import Yes
-from workflows.terminal.console import Output, Problem, emit, reported, say
+from workflows.terminal.console import Output, Problem, emit, reported, say, warn
+from workflows.terminal.no_effect import no_effect
 from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, load_site, management_cluster
 
 if TYPE_CHECKING:
@@ -64,6 +65,8 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     if not site.parent.is_dir():
         raise Problem(Exit.USAGE, f"{site.parent} is not a folder. Next: create it, or correct --site")
     route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context), server)
+    if not connects:
+        warn(no_effect("with --no-connect", server=server))
     step_image = None if image is None else parse(image)
     asked = config.Asked(site, step_image, cluster, namespace, applies, shortens, (route.kubeconfig, route.context))
     with management_cluster(kubeconfig, context) as client:
@@ -119,6 +122,8 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
     from workflows.init.text import SCHEMA_FILE
     from workflows.install import access, objects, removal, steps
 
+    if not connects:
+        warn(no_effect("with --no-connect", workload_kubeconfig=workload_kubeconfig, workload_context=workload_context))
     loaded = load_site(site)
     route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context))
     with management_cluster(kubeconfig, context) as client:

@@ -12,8 +12,9 @@ from guards.parameters import OF_A_REPAIR, Scope
 from guards.shared.text import printable
 from workflows.live.reader import reader
 from workflows.status.command import console
-from workflows.terminal.console import Output, Problem, emit, reported, say
+from workflows.terminal.console import Output, Problem, emit, reported, say, warn
 from workflows.terminal.helm import Helm, with_helm
+from workflows.terminal.no_effect import as_flags, no_effect
 from workflows.terminal.options import (
     Which,
     parameter_flags,
@@ -77,6 +78,8 @@ def plan(  # noqa: PLR0913
             raise Problem(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
     files = _read(git, with_helm(helm), tuple(unrelated or ())) if git else None
     if files and not (which.kubeconfig or which.context):
+        flags = {"site": which.site, "namespace": which.namespace, **as_flags(which.given)}
+        warn(no_effect("with --git, unless you pass --context or --kubeconfig", **flags))
         found: Plan | Commits = of_files(files)
     else:
         found = of_cluster(*_look_ahead(which, files), files)
@@ -116,6 +119,7 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
     from workflows.plan.storage import in_place_insights, storage_insights
 
     where = which.target()
+    warn(where.unused)
     everything = replace(where, parameters=where.parameters.model_copy(update={"scope": Scope.ALL}))
     with which.connected() as client:
         try:

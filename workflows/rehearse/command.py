@@ -8,7 +8,8 @@ from typer.core import TyperCommand
 
 from guards.exits import Exit
 from guards.parameters import OF_A_REPAIR
-from workflows.terminal.console import Output, Problem, emit, reported, say
+from workflows.terminal.console import Output, Problem, emit, reported, say, warn
+from workflows.terminal.no_effect import as_flags, no_effect
 from workflows.terminal.options import Which, checked, parameter_flags
 
 if TYPE_CHECKING:
@@ -123,7 +124,10 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     of_own = source.given or save or fault or only or "clusterName" in given
     if compare and (log or enforce is not None or output is not Output.TABLE):
         raise Problem(Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce")
+    if not from_cluster:
+        warn(no_effect("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context))
     if scenario is None and not (of_own or compare or enforce is not None):
+        warn(no_effect("on the list of scenarios", log=log, seed=seed, **as_flags(given)))
         return _list(output)
     if scenario is not None and of_own:
         instead = f"use --fault {scenario}" if scenario in _faults() else f"omit {scenario}"

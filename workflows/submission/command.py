@@ -13,7 +13,7 @@ from guards.exits import Exit
 from guards.shared.durations import parse_duration
 from workflows.live.reader import reader
 from workflows.status import command as status
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say
+from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
 from workflows.terminal.layout import columns
 from workflows.terminal.options import Target, Which, parameter_flags
 
@@ -98,6 +98,7 @@ def _submitted(
     from workflows.submission import workflow as runs
     from workflows.submission.backend import argo_server
 
+    warn(where.unused)
     body = runs.submission(where)
 
     def create(backend: "Backend") -> "Object":

@@ -5,7 +5,7 @@ import json
 import os
 import sys
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from enum import StrEnum
 from typing import Annotated, Any, ParamSpec
 
@@ -40,6 +40,11 @@ class Debug:
     """Global --debug switch: whether errors print a traceback."""
 
     on = False
+
+
+def warn(warnings: Iterable[str]) -> None:
+    for warning in warnings:
+        say(f"warning: {warning}")
 
 
 def say(text: str, *, bold: bool = False) -> None:

@@ -9,6 +9,7 @@ from guards.parameters import Parameters
 from guards.shared.naming import ARGO_NAMESPACE as ARGO_NAMESPACE
 from guards.shared.naming import RUN_DEADLINE
 from guards.shared.text import did_you_mean
+from workflows.terminal.no_effect import unused_parameters
 from workflows.terminal.problem import Problem
 
 if TYPE_CHECKING:
@@ -38,6 +39,8 @@ class Target:
     """
     warning: str = ""
     """A warning if the config file does not list the cluster, else empty."""
+    unused: tuple[str, ...] = ()
+    """A warning for each parameter in `given` that has no effect on this cluster's run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,9 +80,14 @@ def resolve(site: "Site | None", namespace: str | None, given: dict[str, str], h
     namespace = namespace or (site.argo.namespace if site else ARGO_NAMESPACE)
     checked({"clusterName": "any", "workflowNamespace": namespace}, hints)
     warning = f"{name} is not in the config file{did_you_mean(name, names)}" if site and not of_site else ""
+    remediates = None
+    if site and parameters.cluster_namespace in of_site and namespace == site.argo.namespace:
+        is_set = "maxRemediations" in of_runs | given
+        remediates = parameters.max_remediations > 0 if is_set else site.remediation.enabled
+    unused = tuple(unused_parameters(parameters, given, remediates=remediates))
     if site is None or namespace != site.argo.namespace:
-        return Target(parameters, given, namespace, warning=warning)
-    return Target(parameters, given, namespace, site.argo.instance_id, site.argo.deadline, warning)
+        return Target(parameters, given, namespace, warning=warning, unused=unused)
+    return Target(parameters, given, namespace, site.argo.instance_id, site.argo.deadline, warning, unused)
 
 
 def split_cluster(given: dict[str, str]) -> dict[str, str]:

@@ -24,7 +24,7 @@ from guards.core.rollout.rules.counts import counts_of
 from guards.core.rollout.tracking.rounds import has_running_hooks
 from guards.core.rollout.tracking.stall import timeout
 from guards.core.verdict import Finding, Wait
-from guards.core.wording import are, few, names, with_causes
+from guards.core.wording import are, names, with_causes
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, Risk, new_run, rerun
 from guards.shared.rules import traits
@@ -133,13 +133,6 @@ def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     own = tuple(each for each in cause.remedies if not each.only_starts_a_run or traits(cause.rule).ends_run)
     later = () if _ends_the_run(cause) else (repeat,)
     return replace(cause, remedies=(*ways, *own, *later))
-
-
-def unused_names(poll: Poll) -> Iterator[Finding]:
-    """Yield the names that the run has no use for. They do not refuse it, so that it can be repeated."""
-    down = {m.name for m in poll.snapshot.machines if m.uid in damage(poll)}
-    if unused := [name for name in poll.parameters.repair_machines if name not in down]:
-        yield Finding("", f"named, but not an unavailable Machine of this Cluster: {few(unused)}")
 
 
 def what_comes_next(poll: Poll) -> Finding:

@@ -1,0 +1,77 @@
+"""Report the names in a run's parameters that match nothing. They refuse no run, so that a command can be repeated."""
+
+from collections.abc import Iterator
+
+from guards.core.gate.conditions.preconditions import RULES_OF, outcomes, pools_to_replace
+from guards.core.gate.machines.damage import damage
+from guards.core.gate.machines.roster import key_of
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.parameters import Scope
+from guards.shared.canary import parse_canary, pool_key
+from guards.shared.check_specs import decode
+from guards.shared.hooks import pool_name
+from guards.shared.preconditions import is_waived
+from guards.shared.text import did_you_mean
+
+
+def unused_machine_names(poll: Poll) -> Iterator[Finding]:
+    """Yield why a named machine stays, for a repair run or for a run that has nothing to roll out."""
+    for name in poll.parameters.repair_machines:
+        if reason := _why_it_stays(poll, name):
+            yield Finding("no-effect", f"naming {name} has no effect: {reason}")
+
+
+def _why_it_stays(poll: Poll, name: str) -> str:
+    machine = next((machine for machine in poll.snapshot.machines if machine.name == name), None)
+    if not poll.parameters.enforce:
+        return "a run in watch mode replaces no machine"
+    if machine is None:
+        return "no gated pool of this Cluster has such a Machine"
+    if not poll.parameters.covers(machine.scope):
+        return "it is not in this run's scope"
+    if poll.parameters.repair:
+        return "" if machine.uid in damage(poll) else "it is available, and a repair run removes no such machine"
+    if not machine.outdated:
+        return "it is up to date, so Cluster API does not ask to replace it"
+    return "this run rolls nothing out"
+
+
+def unknown_pools(poll: Poll) -> Iterator[Finding]:
+    """Yield the settings for a MachineDeployment that does not exist. Hooks for one fail the run instead."""
+    parameters = poll.parameters
+    if not parameters.enforce:
+        return
+    known = {"", Scope.CONTROL_PLANE, *map(key_of, poll.snapshot.pools), *parameters.exempt}
+    keys_by_effect = {
+        "its place in the worker order has no effect": [
+            pool_key(Scope.WORKERS, name) for name in parameters.worker_order
+        ],
+        "its soak time and approval have no effect": list(parse_canary(parameters.canary)),
+        "its checks apply to all pools": [check.pool for check in decode(parameters.checks)],
+    }
+    workers = [pool.name for pool in poll.snapshot.pools_of(Scope.WORKERS)]
+    for effect, keys in keys_by_effect.items():
+        for name in map(pool_name, sorted(set(keys) - known)):
+            hint = did_you_mean(name, workers)
+            yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {effect}{hint}")
+
+
+def unused_waivers(poll: Poll) -> Iterator[Finding]:
+    """Yield the waivers whose name matches none of the results of their rule, as far as this poll has those."""
+    if not poll.parameters.waive or not pools_to_replace(poll.snapshot):
+        return
+    results = outcomes(poll)
+    evaluated = {result.rule for result in results}
+    for probe in poll.snapshot.probed.outcomes:
+        evaluated.update(RULES_OF[probe])
+    for waiver in poll.parameters.waive:
+        rule, _, name = waiver.partition("/")
+        if not name or rule not in evaluated:
+            continue
+        names = [result.name for result in results if result.rule == rule]
+        hint = did_you_mean(name, names)
+        if "*" in name and not hint:
+            continue  # a pattern is for objects that come and go, such as the budgets of a `storage` entry
+        if not any(is_waived([waiver], rule, failing) for failing in names):
+            yield Finding("no-effect", f"the waiver {waiver} matches no unmet precondition now{hint}")

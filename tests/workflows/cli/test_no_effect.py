@@ -1,0 +1,73 @@
+"""A flag or setting that cannot take effect gets a warning, and the command works as before."""
+
+from pathlib import Path
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from workflows.cli import app
+
+pytestmark = pytest.mark.thorough
+
+METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+SUBMIT = "submit --dry-run client"
+
+
+@pytest.fixture
+def warnings(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def invoke(command, cluster=None, **keys):
+        lab = {"name": "lab", "infrastructure": [METAL]} | (cluster or {})
+        Path("rollout.yaml").write_text(yaml.safe_dump({"image": {"tag": "1"}, "clusters": [lab], **keys}))
+        result = CliRunner().invoke(app, command.split(), catch_exceptions=False)
+        assert result.exit_code == 0, result.output
+        return " ".join(result.stderr.split())
+
+    return invoke
+
+
+@pytest.mark.parametrize(
+    ("command", "flag"),
+    [
+        (SUBMIT, "--repair-after 5m"),
+        (f"{SUBMIT} --all", "--repair-after 5m"),
+        (SUBMIT, "--machine w-1"),
+        (SUBMIT, "--machine ,"),
+        (SUBMIT, "--remediate reboot"),
+        (SUBMIT, "--allow-talos-admin"),
+        (f"{SUBMIT} --repair", "--no-acknowledge"),
+        (f"{SUBMIT} --scope control-plane", "--workers-timeout 2h"),
+        (f"{SUBMIT} --scope workers", "--allow-two-control-planes"),
+        ("rehearse", "--scope workers"),
+        ("rehearse", "--context lab"),
+    ],
+)
+def test_flag_without_effect_gets_a_warning(warnings, command, flag):
+    assert f"{flag.split()[0]} has no effect" in warnings(f"{command} {flag}")
+
+
+@pytest.mark.parametrize(
+    ("flags", "keys"),
+    [
+        ("--repair-after 5m --machine w-1", {"enforce": True}),
+        ("--remediate reboot", {"remediation": {"enabled": True}}),
+        ("--cluster unlisted --repair", {}),
+        ("--workers-timeout 2h", {}),
+    ],
+)
+def test_flag_that_may_take_effect_gets_none(warnings, flags, keys):
+    assert "no effect" not in warnings(f"{SUBMIT} {flags}", **keys)
+
+
+def test_export_names_the_waivers_that_it_cannot_match(warnings):
+    waivers = {"waive": ["minor-skip/storgae", "host-power/server-3", "downgrade/storage"]}
+    text = warnings("export", {"workers": [{"name": "storage", "soak": "1h"}]}, enforce=True, preconditions=waivers)
+    assert "did you mean storage?" in text
+    assert "host-power/server-3" in text
+    assert "downgrade/storage" not in text
+
+
+def test_export_reports_a_worker_order_in_watch_mode(warnings):
+    assert "workerOrder of default/lab has no effect" in warnings("export", {"workerOrder": ["a"]})

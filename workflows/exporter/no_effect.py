@@ -1,0 +1,36 @@
+"""The notes of `export` about settings that are valid, but change nothing or may be misspelt."""
+
+from collections.abc import Iterator
+
+from guards.core.wording import few
+from guards.shared.text import did_you_mean
+from workflows.site import Site
+
+_NAMED_AFTER_A_POOL = ("minor-skip", "downgrade", "kubelet-skew", "version-skew")
+
+
+def settings_without_effect(site: Site) -> Iterator[str]:
+    for cluster in site.clusters:
+        if cluster.worker_order and not site.enforces(cluster):
+            yield f"workerOrder of {cluster.namespace}/{cluster.name} has no effect in watch mode"
+    if site.preconditions.probes and not site.enforced:
+        yield "preconditions: a run in watch mode verifies only the versions"
+    yield from _waivers(site)
+
+
+def _waivers(site: Site) -> Iterator[str]:
+    """Only a cluster knows its hosts, images and claims, and it can have pools that the config file does not list."""
+    waivers, pools, unchecked = list(site.preconditions.waive), [], []
+    for cluster in site.clusters:
+        waivers += cluster.preconditions.waive
+        pools += [pool.name for pool in (cluster.control_plane, *cluster.workers) if pool and pool.name]
+    for waiver in dict.fromkeys(waivers):
+        rule, _, name = waiver.partition("/")
+        if not name or name.partition("/")[0] in pools:
+            continue
+        if rule in _NAMED_AFTER_A_POOL and "*" not in name and (hint := did_you_mean(name, pools)):
+            yield f"the waiver {waiver} names no pool of the config file{hint}"
+        else:
+            unchecked.append(waiver)
+    if unchecked:
+        yield f"not checked: whether these waivers match anything, which a run logs [{few(unchecked)}]"
