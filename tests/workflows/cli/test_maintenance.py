@@ -27,7 +27,9 @@ def test_explain_offers_to_end_the_maintenance_and_no_removal(lab, pool, annotat
     name = switch_off(lab, pool, annotation)
     text = lab.cli("explain").stdout
     assert f"kubectl -n default annotate machine {name} {annotation}-" in commands_in(text)
-    assert [words for words in ("delete machine", "delete-machine", "gate open", "deadlock") if words in text] == []
+    assert [
+        words for words in ("delete machine", "delete-machine", "gate open", "deadlock", "stalled") if words in text
+    ] == []
 
 
 def test_release_prints_the_command_for_a_machine_that_was_paused_by_hand(lab):
