@@ -127,6 +127,8 @@ class MachineFacts:
     """Whether the Paused condition is True. After a pause, it stays so until Cluster API reconciles the Machine."""
     requirements_since: datetime | None = None
     """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
+    certificates_expire_at: datetime | None = None
+    """The Machine's `status.certificatesExpiryDate`, which a kubeadm control plane reports."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -316,6 +318,8 @@ class Pool:
 
     Set only in enforce mode. The run treats these machines as up to date.
     """
+    rotates_before: timedelta = timedelta(0)
+    """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
     changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown. For messages only."""
 

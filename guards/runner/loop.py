@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
+from guards.core.explain.certificates import expiry_note
 from guards.core.heartbeats import Heartbeats
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -210,6 +211,7 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
         session.suspend(poll, wait)
         left = wait.until - poll.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=left)
+    result = result.noting(expiry_note(poll))
     result = result.noting(session.finish(poll, result))
     if notifier is not None:
         notifier.end(poll, result)

@@ -26,6 +26,8 @@ Within this period, a missing Workflow proves that a spec change never started a
 RUN_DEADLINE = "48h"
 """The default of `argo.deadline`: Argo fails a run that takes longer."""
 
+CERTIFICATE_NOTICE = timedelta(days=7)
+"""How long before their expiry certificates are reported at the latest. It is the least `certificatesExpiryDays`."""
 PATIENCE = timedelta(minutes=55)
 """How long a run waits for something that may never resolve, such as a failing health check, before it notifies an
 operator.

@@ -18,7 +18,7 @@ RuleId = Literal[
     "unused-permit",
     "in-place", "update-failed", "R-hook", "drain", "etcd-hook",
     "quorum-hold", "unserved-hook", "stuck-deletion",
-    "soak", "no-window", "maintenance", "no-effect",
+    "soak", "no-window", "maintenance", "no-effect", "certificates",
     "check", "heartbeat", "downtime", "recovery",
     "approval",
     "repair", "repair-after", "retry",
@@ -346,6 +346,9 @@ GATE = {
         ends_run=True,
         warns=True,
         headline="The rollout needs another run",
+    ),
+    "certificates": Rule(
+        "the certificates of a held control-plane machine expire at the given date; pages if the rollout may miss it"
     ),
     "no-window": Rule(
         "no maintenance window is long enough for one replacement; exits with code 3",

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
+from guards.core.explain.certificates import expiry_note
 from guards.core.explain.no_effect import unknown_pools, unused_waivers
 from guards.core.gate.conditions.heartbeats import heartbeats_to_succeed
 from guards.core.lease_state import LeaseState
@@ -58,6 +59,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
                     environment.journal.say(poll.now, str(finding))
             call = trial_call(poll.snapshot, parameters, drill=False) if parameters.enforce else ""
             environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
+            if result.decision is not Decision.ROLL:  # no later step could give the date
+                result = result.noting(expiry_note(poll))
             return _with_live_gate(environment, poll, result)
         if why := cannot_judge(poll):
             return replace(Result.failed(Exit.TIMED_OUT, why), decision=Decision.REFUSED)

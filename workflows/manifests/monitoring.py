@@ -7,8 +7,9 @@ and Machines). kube-state-metrics reports Machines only if it is configured for 
 import json
 from collections.abc import Iterator
 
+from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.parameters import Scope
-from guards.shared.naming import PATIENCE, attention_lease_name, binding_name, lease_name
+from guards.shared.naming import CERTIFICATE_NOTICE, PATIENCE, attention_lease_name, binding_name, lease_name
 from guards.shared.suspension import WAIT
 from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.metadata import Manifest, manifest, metadata
@@ -23,6 +24,8 @@ ON_THE_WAY = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned
 """PromQL for the Machines that are being provisioned or deleted."""
 RENEWED = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
 """PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
+EXPIRY = "capi_machine_status_certificatesexpirydate"
+"""The metric for the time at which a Machine's certificates expire. It is zero if the Machine reports none."""
 FAILED = f'{ARGO}{RUNS}{{exit_code!="0"}}'
 REJECTIONS = "apiserver_validating_admission_policy_check_total"
 """The API server metric that counts the writes that an admission policy has rejected, by binding.
@@ -71,6 +74,14 @@ def _alerts() -> Iterator[Manifest]:
         "Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
         "capi-rollout explain --cluster {{ $labels.cluster_name }}",
     )
+    # It asks for no sign of a hold: a paused controller and a queued run leave none.
+    yield _alert(
+        "CapiCertificatesExpiring",
+        f"min by (namespace, cluster_name) ({EXPIRY} > 0) < time() + {int(CERTIFICATE_NOTICE.total_seconds())}",
+        "10m",
+        "Certificates of {{ $labels.namespace }}/{{ $labels.cluster_name }} expire at {{ $value | humanizeTimestamp }}",
+        "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
+    )
     yield _alert(
         "CapiRolloutFailed",
         _failed_within_the_hour(),
@@ -111,7 +122,8 @@ def _needs_attention() -> Manifest:
         "CapiRolloutNeedsAttention",
         f'label_replace({waited}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")',
         "0m",
-        "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person",
+        "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person"
+        + _with_expiry("$labels.namespace $labels.cluster_name"),
         "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
     )
 
@@ -125,16 +137,26 @@ def _held(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     namespace, name = cluster.namespace, cluster.name
     rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
     renewed = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
+    expiry = _with_expiry(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
     alert = _alert(
         "CapiRolloutHeld",
         f"sum(increase({rejected}[20m])) > 0\n"
         f"and sum(increase({FORBIDDEN}[20m])) > 0\n"
         f"unless on () time() - {renewed} < 300{unless_queued}",
         "25m",
-        f"A rollout of {namespace}/{name} is held and no run is active",
+        f"A rollout of {namespace}/{name} is held and no run is active{expiry}",
         submit_command(site.argo.namespace, namespace, name, Scope.ALL),
     )
     return alert | {"labels": alert["labels"] | {"namespace": namespace, "cluster_name": name}}
+
+
+def _with_expiry(cluster: str) -> str:
+    """Return the end of a summary that gives the certificates' date, if the Machines report one.
+
+    `cluster` has the template's two arguments for the namespace and the name.
+    """
+    query = f'printf "min({EXPIRY}{{namespace=%q,cluster_name=%q}} > 0)" {cluster} | query'
+    return "{{ with " + query + " }}; its certificates expire at {{ . | first | value | humanizeTimestamp }}{{ end }}"
 
 
 def _unless_queued(site: Site) -> str:

@@ -138,6 +138,7 @@ def _control_plane(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
         version=row.state.version,
         held_up=row.state.held_up,
         etcd_healthy=row.state.etcd_healthy,
+        rotates_before=row.state.rotates_before,
         provider=adapter.provider,
         remediating=tuple(m.name for m in rows.machines if adapter.remediates_itself and _is_handed_over(m, row)),
         from_topology=rows.cluster.topology is not None,

@@ -160,6 +160,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         was_paused=_was_paused(item, pause),
         shows_pause=pause.status is Ready.TRUE,
         requirements_since=max(filter(None, transitions), default=None),
+        certificates_expire_at=instant(item, "status", "certificatesExpiryDate"),
         remediation_blocked_by=tuple(_remediation_blockers(item, version)),
         skips_remediation=annotation(item, SKIP_REMEDIATION) is not None,
         goes_first=annotation(item, DELETE_MACHINE) is not None,

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
+from workflows.manifests import monitoring
 from workflows.site import Site
 
 pytestmark = pytest.mark.thorough
@@ -33,6 +34,8 @@ FORBIDDEN = 'apiserver_request_total{code="403",group="cluster.x-k8s.io",resourc
 BACK_OFF = "14 15 16x2 17x5 18x10 " + " ".join(f"{count}x16" for count in range(19, 29))
 """The counter values of a controller's retries, one per minute. The retry interval doubles up to 17 minutes."""
 RETRIES = {REJECTED % "homelab": BACK_OFF, FORBIDDEN: BACK_OFF}
+EXPIRY = 'capi_machine_status_certificatesexpirydate{namespace="default",cluster_name="homelab",name="%s"}'
+EXPIRING = "CapiCertificatesExpiring"
 
 SITUATIONS: dict[str, tuple[dict[str, str], dict[str, list[str]]]] = {
     "nobody watches": ({DELETING: "1x180"}, {"9m": [], "11m": [UNWATCHED], "61m": [UNWATCHED, STUCK]}),
@@ -73,6 +76,9 @@ SITUATIONS: dict[str, tuple[dict[str, str], dict[str, list[str]]]] = {
     "a new wait follows": ({HELD_SINCE: "0x49 3000x130"}, {"60m": [], "104m": [], "106m": [ATTENTION]}),
     "a run polls for hours": ({LEASE % "default": "0+60x30 1800x150"}, {"170m": []}),
     "a wait does not count as a run": ({DELETING: "1x180", HELD_SINCE: "0+60x180"}, {"11m": [UNWATCHED]}),
+    "certificates enter their last week": ({EXPIRY % "cp-1": "608400x180"}, {"65m": [], "75m": [EXPIRING]}),
+    "certificates have expired": ({EXPIRY % "cp-1": "60x180", EXPIRY % "w-1": "0x180"}, {"30m": [EXPIRING]}),
+    "a machine reports no expiry": ({EXPIRY % "w-1": "0x180"}, {"30m": []}),
     "a run went well": ({RUNS % 0: "_x10 1x170"}, {"12m": []}),
 }
 """Alert scenarios by name: the input series (one value per minute), and the alerts expected at given times."""
@@ -151,6 +157,34 @@ def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_othe
         for name, (given, times) in situations.items()
     ]
     (tmp_path / "tests.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": tests}))
+    done = subprocess.run([promtool, "test", "rules", "tests.yaml"], cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("alert", "summary"),
+    [
+        (EXPIRING, "Certificates of default/homelab"),
+        (HELD, "A rollout of default/homelab is held and no run is active; its certificates"),
+        (ATTENTION, "A run of default/homelab waits for a failing check or for a person; its certificates"),
+    ],
+)
+def test_alert_gives_the_earliest_expiry(promtool, site, tmp_path, alert, summary):
+    spec = next(monitoring.build(site.model_copy(update={"control_plane_provider": "kubeadm"})))["spec"]
+    for rule in spec["groups"][0]["rules"]:
+        del rule["annotations"]["description"]
+    series = RETRIES | {HELD_SINCE: "0x70", EXPIRY % "cp-1": "172800x70", EXPIRY % "cp-2": "259200x70"}
+    labels = {"severity": "warning", "namespace": "default", "cluster_name": "homelab"}
+    if alert == ATTENTION:
+        labels["lease"] = "capi-rollout.attention.homelab"
+    fired = {"exp_labels": labels, "exp_annotations": {"summary": f"{summary} expire at 1970-01-03 00:00:00 +0000 UTC"}}
+    test = {
+        "interval": "1m",
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "alert_rule_test": [{"eval_time": "60m", "alertname": alert, "exp_alerts": [fired]}],
+    }
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump(spec))
+    (tmp_path / "tests.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": [test]}))
     done = subprocess.run([promtool, "test", "rules", "tests.yaml"], cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 

@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from guards.kube.access import TALOS_CONFIG, Kind, pluralized
 from guards.kube.capi.conditions import Condition
@@ -74,6 +74,7 @@ class State:
     rolling_out: bool = False
     """Whether the provider reports machines that are not up to date."""
     external_etcd: bool = False
+    rotates_before: timedelta = timedelta(0)
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ Sources: controlplane/kubeadm in Cluster API 1.14 (scale.go, preflight.go, contr
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
+from datetime import timedelta
 
 from guards.kube.access import BOOTSTRAP, CONTROL_PLANE, Kind
 from guards.kube.capi.causes import LONGEST_REASON, one_line, scaling_cause
@@ -28,6 +29,7 @@ _MACHINE_HEALTH = (
 )
 _CONFIG = ("spec", "kubeadmConfigSpec")
 _EXTERNAL_ETCD = (*_CONFIG, "clusterConfiguration", "etcd", "external")
+_ROLLOUT_BEFORE = {"v1beta2": ("spec", "rollout", "before"), "v1beta1": ("spec", "rolloutBefore")}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +43,7 @@ class Kubeadm(Adapter):
         # KCP sets this condition right after UpToDate. status.observedGeneration stays behind while the gate holds.
         generation = whole(item, "metadata", "generation")
         current = needed[_COMPONENTS].generation == generation
+        days = whole(item, *_ROLLOUT_BEFORE[self.version], "certificatesExpiryDays") or 0
         return State(
             version=required(item, *self.version_path),
             infrastructure=reference(item, *self.infrastructure_path),
@@ -55,6 +58,7 @@ class Kubeadm(Adapter):
             stale="" if current else f"its controller has not compared the machines with generation {generation} yet",
             rolling_out=found.get("RollingOut", MISSING).status is Ready.TRUE,
             external_etcd=external,
+            rotates_before=timedelta(days=min(days, timedelta.max.days)),  # the API sets no maximum
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:

@@ -1,0 +1,131 @@
+"""When the certificates of a held control plane expire, and whether the rollout replaces its machines before that.
+
+Cluster API renews the certificates of a kubeadm control plane by replacing its machines, so every hold delays that.
+Nothing here lifts a hold: only an operator can weigh it against the date.
+"""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from guards.core.explain.other_runs import next_run
+from guards.core.gate import commands
+from guards.core.gate.conditions.canary import settings
+from guards.core.gate.conditions.checks import longest_stable_for
+from guards.core.gate.conditions.windows import earliest_start, needed
+from guards.core.gate.machines.accounting import is_held
+from guards.core.gate.machines.order import by_priority, living
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.parameters import Scope
+from guards.shared.naming import CERTIFICATE_NOTICE, PATIENCE
+from guards.shared.remedies import Remedy, Step, new_run
+
+
+@dataclass(frozen=True, slots=True)
+class Rotation:
+    """The pending replacement of control-plane machines whose certificates have a known expiry."""
+
+    pool: Pool
+    expires_at: datetime
+    """The earliest expiry among those machines."""
+    is_due: bool
+    """Whether that date is near. Every upgrade of a kubeadm control plane has one, mostly months away."""
+    is_late: bool
+    """Whether a machine would be replaced too late, even if only the windows and the timed waits held it."""
+    text: str
+
+
+def held_rotation(poll: Poll) -> Rotation | None:
+    """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
+    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+        has_dates = any(machine.certificates_expire_at for machine in poll.snapshot.machines_in(pool))
+        if has_dates and (is_held(poll.snapshot, pool) or is_paused(poll, pool)):
+            return _rotation(poll, pool)
+    return None
+
+
+def is_paused(poll: Poll, pool: Pool) -> bool:
+    return poll.snapshot.cluster.paused or pool.is_paused
+
+
+def _rotation(poll: Poll, pool: Pool) -> Rotation | None:
+    now, machines = poll.snapshot.server_time, _to_replace(poll, pool)
+    dates = [(machine.certificates_expire_at, machine.name) for machine in machines if machine.certificates_expire_at]
+    if not dates:
+        return None
+    expires_at, name = min(dates)
+    if expires_at <= now:
+        text = f"the certificates of {name} expired at {_shown(expires_at)}"
+        return Rotation(pool, expires_at, is_due=True, is_late=True, text=text)
+    text = f"the certificates of {name} expire at {_shown(expires_at)}"
+    if is_held(poll.snapshot, pool) and (why := _why_late(poll, pool, machines)):
+        return Rotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {why}")
+    is_due = expires_at - now < max(pool.rotates_before, CERTIFICATE_NOTICE)
+    return Rotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
+
+
+def _to_replace(poll: Poll, pool: Pool) -> list[Machine]:
+    """Return the machines that the provider wants to replace, in its order."""
+    machines = []
+    now = poll.snapshot.server_time
+    for machine in by_priority(poll.snapshot, pool, living(poll.snapshot.machines_in(pool))):
+        expires_at = machine.certificates_expire_at
+        # A paused provider marks no machine as outdated, so its rule is applied here too.
+        if machine.outdated or (pool.rotates_before and expires_at and expires_at - now < pool.rotates_before):
+            machines.append(machine)
+    return machines
+
+
+def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
+    """Schedule the machines one after another, and describe the first that misses its date. Empty if none does."""
+    free_at = poll.snapshot.server_time
+    for wait in poll.memory.waits:
+        if wait.until and wait.pool == pool.reference:
+            free_at = max(free_at, wait.until)
+    between = max(settings(poll, pool).soak, longest_stable_for(poll, pool))
+    for machine in machines:
+        start = earliest_start(poll, pool, free_at)
+        if start is None:
+            return ""  # the run fails with `no-window`, and that message has the date
+        end = start + needed(poll, pool)
+        # Any other wait goes unreported for PATIENCE, so that much time must be left.
+        if machine.certificates_expire_at and end + PATIENCE > machine.certificates_expire_at:
+            # Only the day is shown, so that the text does not change at every poll.
+            return f"the replacement of {machine.name} is expected on {end:%Y-%m-%d}, which is too late"
+        free_at = end + between
+    return ""
+
+
+def _shown(instant: datetime) -> str:
+    return f"{instant:%Y-%m-%d %H:%M} UTC"
+
+
+def expiry_note(poll: Poll) -> str:
+    """Return the date of a rotation that is due, for a message about something else. Empty if there is none."""
+    rotation = held_rotation(poll)
+    return rotation.text if rotation and rotation.is_due else ""
+
+
+def rotation_finding(poll: Poll, rotation: Rotation, *, active: bool) -> Finding:
+    """Return the date with its remedies. `active` says that a run goes on, which keeps its settings and its scope."""
+    remedies = _remedies(poll, rotation, active=active)
+    return Finding("certificates", rotation.text, rotation.pool.reference, remedies=remedies)
+
+
+def _remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple[Remedy, ...]:
+    """Return how to get a run that is in time. An approval, a check and a pause have remedies of their own."""
+    if not (rotation.is_due and is_held(poll.snapshot, rotation.pool)):
+        return ()
+    changes = []
+    if rotation.is_late and poll.parameters.windows:
+        changes.append("add an earlier or longer window to `windows`")
+    if rotation.is_late and settings(poll, rotation.pool).soak:
+        changes.append("shorten `soak`")
+    if not changes and poll.parameters.covers(Scope.CONTROL_PLANE):
+        return ()
+    steps = [Step(f"{' or '.join(changes)} in rollout.yaml, export and apply")] if changes else []
+    if active:
+        steps.append(Step("stop the active run", commands.cli(poll, "stop")))
+    submit = commands.submit(next_run(poll), acknowledge=active or poll.parameters.acknowledges)
+    return (new_run(submit, *steps, text=f"start a run that rolls out {rotation.pool}"),)

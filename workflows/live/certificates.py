@@ -1,0 +1,25 @@
+"""The notice that says when the certificates of a held control plane expire."""
+
+from collections.abc import Iterator
+
+from guards.core.explain.certificates import held_rotation, rotation_finding
+from guards.core.rollout.tracking.attention import endangers_certificates
+from workflows.live.insight import Insight, Level, notice
+from workflows.live.next_run import for_advice
+from workflows.live.situation import Situation
+
+
+def expiring_certificates(now: Situation) -> Iterator[Insight]:
+    rotation = held_rotation(now.in_run_scope)
+    if rotation is None:
+        return
+    poll = for_advice(now, now.in_run_scope)
+    stands_still = now.live is None or now.live.suspended_in_argo or bool(now.live.in_queue)
+    if rotation.is_late:
+        level = Level.ERROR
+    elif endangers_certificates(poll, rotation) or (rotation.is_due and stands_still):
+        level = Level.WARNING
+    else:
+        level = Level.INFO
+    impact = "" if level is Level.INFO else "With expired certificates, a machine's API server and etcd member fail."
+    yield notice(level, rotation_finding(poll, rotation, active=bool(now.live)), impact=impact, headline=rotation.text)
