@@ -196,6 +196,8 @@ class MachineSet:
     """
     ready: int | None = None
     """The MachineSet's `status.readyReplicas`."""
+    earlier_values: tuple[str, ...] = ()
+    """The values of its template that the MachineDeployment no longer has, such as "version v1.35.0". For messages."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -32,6 +32,8 @@ class Purpose(StrEnum):
     """It stops further removals, so it is safe even while etcd has no quorum."""
     RUN = "run"
     """Its last step starts a run."""
+    FINISH = "finish"
+    """It starts the run that finishes a revert. The operator has chosen that way, so it leads whatever it can lose."""
     RERUN = "rerun"
     """It starts a run once the other remedies have removed the cause. It follows them, and is no alternative."""
 
@@ -75,8 +77,16 @@ class Remedy:
         return self.loss in (Risk.DATA, Risk.QUORUM)
 
     @property
+    def finishes_a_revert(self) -> bool:
+        return self.purpose is Purpose.FINISH
+
+    @property
+    def ends_with_a_run(self) -> bool:
+        return self.purpose in (Purpose.RUN, Purpose.FINISH)
+
+    @property
     def only_starts_a_run(self) -> bool:
-        return self.purpose in (Purpose.RUN, Purpose.RERUN) and not self.first
+        return (self.ends_with_a_run or self.purpose is Purpose.RERUN) and not self.first
 
 
 def safe(text: str, command: str = "", *first: Step) -> Remedy:
@@ -112,13 +122,23 @@ def in_workload_cluster(remedy: Remedy) -> Remedy:
     return replace(remedy, text=f"in the workload cluster, {remedy.text}")
 
 
+def without_the_lead(remedy: Remedy) -> Remedy:
+    """Return the remedy so that only its loss decides its place."""
+    return replace(remedy, purpose=Purpose.RUN) if remedy.finishes_a_revert else remedy
+
+
 def by_loss(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies without repetitions, the least destructive first.
 
-    Equal losses keep their order, except that a rerun follows the remedies that it depends on.
+    Equal losses keep their order, except that a rerun follows the remedies that it depends on. What finishes a revert
+    goes before all others, unless one of them has to stop further removals.
     """
     risks = list(Risk)
-    return tuple(sorted(dict.fromkeys(remedies), key=lambda one: (risks.index(one.loss), one.purpose is Purpose.RERUN)))
+    ordered = list(dict.fromkeys(remedies))
+    ordered.sort(key=lambda remedy: (risks.index(remedy.loss), remedy.purpose is Purpose.RERUN))
+    if not any(remedy.purpose is Purpose.BRAKE for remedy in ordered):
+        ordered.sort(key=lambda remedy: not remedy.finishes_a_revert)
+    return tuple(ordered)
 
 
 def as_json(remedy: Remedy) -> dict[str, object]:

@@ -86,16 +86,26 @@ def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy
     for remedy in by_loss(remedy for group in groups for remedy in group):
         if before is None:
             words = "next: "
+        elif before.finishes_a_revert:
+            words = "or "
         elif remedy.purpose is Purpose.RERUN:
             words = "then "
         elif remedy.loss is not Risk.NOTHING or any(before in group and remedy in group for group in groups):
             words = "or "
         else:
             words = "also "  # it is for another finding
-        if remedy.is_last_resort and not (before and before.is_last_resort):
+        follows_a_last_resort = before is not None and before.is_last_resort and not before.finishes_a_revert
+        if remedy.finishes_a_revert:
+            words += f"{finishing(remedy)}, "
+        elif remedy.is_last_resort and not follows_a_last_resort:
             words += "as a last resort, "
         yield words, remedy
         before = remedy
+
+
+def finishing(remedy: Remedy) -> str:
+    """Return the words that introduce a remedy which finishes a revert. Its place does not warn, so these must."""
+    return f"to finish the revert, which {'can lose data' if remedy.is_last_resort else 'skips a safeguard'}"
 
 
 def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:

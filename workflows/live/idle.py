@@ -4,10 +4,10 @@ from collections.abc import Iterable, Iterator
 
 from guards.core.explain.overdue import as_stored, closing
 from guards.core.explain.remedies import remedies
-from guards.core.explain.retry_runs import retry_runs
+from guards.core.explain.retry_runs import NO_FAILING_CHECK, retry_runs
 from guards.core.freed import FreedHost
 from guards.core.gate.commands import DOCTOR
-from guards.core.gate.conditions.checks import checks_of
+from guards.core.gate.conditions.checks import checks_of, is_failing
 from guards.core.gate.conditions.hooks import successor_of
 from guards.core.gate.conditions.records import is_guarded
 from guards.core.gate.plan import plan
@@ -21,8 +21,9 @@ from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.verdict import Decision, Finding
 from guards.core.wording import few
 from guards.exits import Exit
-from guards.shared.remedies import Purpose, Remedy, Risk, inspection, rerun, safe
-from guards.shared.rules import traits
+from guards.shared.hooks import Phase
+from guards.shared.remedies import Purpose, Remedy, Risk, inspection, rerun, safe, without_the_lead
+from guards.shared.rules import PRECONDITIONS, traits
 from guards.shared.text import printable
 from workflows.live.gate import Admission, admission, is_gated
 from workflows.live.insight import Insight, Level, notice, ours, whole
@@ -44,7 +45,7 @@ NOT_YET = "Do not submit an ordinary run before the cause is fixed: it would be 
 
 def not_yet(now: Situation, ways: Iterable[Remedy] = ()) -> tuple[str, ...]:
     """Return the warning against another run, unless one is active or is itself a remedy."""
-    return () if now.live or any(each.purpose is Purpose.RUN and not each.first for each in ways) else (NOT_YET,)
+    return () if now.live or any(each.ends_with_a_run and not each.first for each in ways) else (NOT_YET,)
 
 
 def deadlocked(now: Situation) -> Iterator[Insight]:
@@ -217,7 +218,7 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
     stored, by_hand = as_stored(poll, record), () if any(lost_quorum(now)) else closing(poll, record)
-    retries = retry_runs(poll, [record]) if _may_need_a_retry(now, record) else ()
+    retries = [retry for retry in _retries(now, record) if not retry.finishes_a_revert]  # see `unfinished_revert`
     last = []
     if stored and stored.available_at and stored.waiting_for != record.waiting_for:
         last += [f"The last run waited for {stored.waiting_for}."]
@@ -232,6 +233,46 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         details=(what, *last),
         remedies=(*start, *retries, *by_hand),
     )
+
+
+def unfinished_revert(now: Situation) -> Iterator[Insight]:
+    """Warn of a successor that only a retry takes back to the earlier spec. An active run has that in its wait."""
+    if now.live:
+        return
+    for record in replacements_of(now):
+        for retry in _retries(now, record):
+            if retry.finishes_a_revert:
+                text = f"The revert is not finished until {record.successor} is replaced"
+                yield notice(Level.WARNING, Finding("retry", text, remedies=(retry,), key=record.name), details=())
+
+
+def _retries(now: Situation, record: Replacement) -> tuple[Remedy, ...]:
+    if not _may_need_a_retry(now, record):
+        return ()
+    retries = retry_runs(now.poll, [record])
+    if can_submit(now) and not _has_failed_otherwise(now) and not _seemed_to_work(now, record):
+        return retries
+    return tuple(without_the_lead(retry) for retry in retries)
+
+
+def _has_failed_otherwise(now: Situation) -> bool:
+    """Return whether a run since the revert has failed at something that a retry does not defer."""
+    failure = last_failure(now)
+    for cause in failure.refusals if failure else ():
+        if cause.rule in PRECONDITIONS or (cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE):
+            return True
+    return False
+
+
+def _seemed_to_work(now: Situation, record: Replacement) -> bool:
+    """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
+    if record.pending:
+        return False
+    outcome = now.ledger.outcome
+    if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
+        return True
+    waits = now.ledger.progress.waits if now.ledger.progress else ()
+    return any(wait.until for wait in waits) and not any(map(is_failing, waits))
 
 
 def _may_need_a_retry(now: Situation, record: Replacement) -> bool:

@@ -1,6 +1,7 @@
 """The text of `explain`: the worst problem in one sentence, what to do, what not to do, and the details."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import takewhile
 from typing import NamedTuple
 
 from guards.shared import sentences
@@ -18,6 +19,8 @@ LINE = 200
 """The most characters in the first line, and in a line of details. `status` shows whole messages."""
 INDENT = "      "
 """The indentation of a command."""
+OTHERWISE = "Otherwise:"
+"""The heading of the remedies that lose nothing, if they follow one that finishes a revert."""
 _SECTIONS = {
     Risk.NOTHING: "What to do:",
     Risk.SAFEGUARDS: "If you accept skipping a safeguard:",
@@ -31,7 +34,7 @@ class Advice(Document):
 
     headline: str
     remedies: Remedies
-    """What an operator can do, the least destructive first."""
+    """What an operator can do: what finishes a revert, and then the least destructive first."""
     avoid: tuple[str, ...]
     details: tuple[str, ...]
     hook_log: HookLog | None = None
@@ -84,12 +87,24 @@ def explanation(now: Situation) -> Explanation:
 
 def rendered(found: Advice) -> Explanation:
     lines = [found.headline, *log_lines(found.hook_log)]
-    for loss, title in _SECTIONS.items():
-        lines += section(title, remedy_lines([each for each in found.remedies if each.loss is loss]))
+    leading = list(takewhile(lambda remedy: remedy.finishes_a_revert, found.remedies))
+    others = found.remedies[len(leading) :]
+    lines += revert_lines(leading)
+    titles = _SECTIONS | {Risk.NOTHING: OTHERWISE} if leading else _SECTIONS
+    for loss, title in titles.items():
+        lines += section(title, remedy_lines([remedy for remedy in others if remedy.loss is loss]))
         if loss is Risk.NOTHING:
             lines += section("What not to do:", (f"  - {each}" for each in found.avoid))
     lines += section("Details:", (f"  - {printable(each.rstrip('.'), LINE)}" for each in found.details))
     return Explanation("\n".join(lines), tuple(command for each in found.remedies for command in each.commands))
+
+
+def revert_lines(retries: Iterable[Remedy]) -> list[str]:
+    """Return the remedies that finish a revert, each below a heading that says what it can lose."""
+    lines = []
+    for retry in retries:
+        lines += section(f"{sentences.finishing(retry).capitalize()}:", remedy_lines([retry]))
+    return lines
 
 
 def _headline(worst: Insight) -> str:
@@ -106,10 +121,11 @@ def _distinct(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies by loss, without those that repeat an earlier one in other words or with other flags."""
     found: dict[object, Remedy] = {}
     for each in by_loss(remedies):
-        if each.purpose is Purpose.RERUN and any(one.only_starts_a_run for one in found.values()):
+        has_a_run = any(one.only_starts_a_run and not one.finishes_a_revert for one in found.values())
+        if each.purpose is Purpose.RERUN and has_a_run:
             continue
         # The run and the CLI may give one `submit` different flags.
-        found.setdefault((each.first, each.text) if each.purpose is Purpose.RUN else each.commands or each, each)
+        found.setdefault((each.first, each.text) if each.ends_with_a_run else each.commands or each, each)
     return tuple(found.values())
 
 

@@ -9,24 +9,29 @@ from dataclasses import replace
 
 from guards.core.explain.other_runs import next_run
 from guards.core.gate import commands
-from guards.core.gate.conditions.checks import checks_of, what_else_is_missing
+from guards.core.gate.conditions.checks import checks_of, is_failing, what_else_is_missing
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import hooks_in, successor_of
-from guards.core.gate.conditions.records import pool_of, retried_records
-from guards.core.gate.machines.accounting import members
-from guards.core.gate.machines.health import is_down
+from guards.core.gate.conditions.records import closing_waits_of, open_replacements, pool_of, retried_records
+from guards.core.gate.machines.accounting import gate_of, members
+from guards.core.gate.machines.health import changed_at, is_down
 from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.retried import is_retried
 from guards.core.gate.machines.versions import could_join_now, never_created, waits_for_control_plane
-from guards.core.model import Machine, MachineSet, Pool
+from guards.core.model import Machine, MachineSet, Pool, Ready
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
+from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.preconditions import PER_MACHINE_RULES
-from guards.shared.remedies import Remedy, Risk, Step, new_run
+from guards.shared.remedies import Purpose, Remedy, Risk, Step, new_run
 from guards.shared.storage import Disks, parse_storage
+
+NO_FAILING_CHECK = "no-failing-check"
+"""The key of a `new-run` finding if no check failed after an open replacement. It is stored, for `explain`."""
 
 
 def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = False) -> tuple[Remedy, ...]:
@@ -50,40 +55,79 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
     return tuple(dict.fromkeys(found))
 
 
+def after_a_commit(poll: Poll, ending: Finding) -> Finding:
+    """Add what finishes a revert to the `new-run` finding. An ordinary run would wait for the same failing check."""
+    failing = []
+    for record in open_replacements(poll):
+        if any(is_failing(wait) for wait in closing_waits_of(poll, record)):
+            failing.append(record)
+    if not failing:
+        return replace(ending, key=NO_FAILING_CHECK)
+    retries = [retry for retry in retry_runs(poll, failing) if retry.finishes_a_revert]
+    return replace(ending, remedies=(*retries, *ending.remedies))
+
+
 def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
     commits, takes_down = _commit(poll, pool, successor)
-    if any(successor in each.machines and len(each.machines) > 1 for each in removals(poll, pool)):
-        count = len(living(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
-        commits.append(f"set replicas of {pool} to {count} until the retry has ended")
-    blocked = waits_for_control_plane(poll.snapshot, pool)
-    joins = could_join_now(poll.snapshot, pool)
-    if blocked and not joins:
-        commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
+    commits += _other_commits(poll, pool, successor)
     steps = [Step(f"{' and '.join(commits)}, and wait until that is applied")] if commits else []
-    if blocked and joins:  # a revert would downgrade the members that have the new version already
+    if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
+        # A revert would downgrade the members that have the new version already.
         steps += commands.creating_during_the_upgrade(poll, pool).steps
     steps += _marks(poll, record, pool, successor)
     if takes_down:
         wait = format_duration(poll.parameters.repair_after)
         text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
         steps.append(Step(f"{text}; a run removes it after {wait}"))
-    if active or commits:
-        steps.append(
-            Step(
-                "stop the active run" + ("" if active else ", if the commit has started one"),
-                commands.cli(poll, "stop"),
-            )
-        )
-    # Each failed successor can keep the check of the other one failing, so earlier names stay.
-    named = tuple(dict.fromkeys([*(each.successor for each in retried_records(poll)), successor.name]))
-    text = f"start a run that replaces {successor.name}, and defers the pending hooks and failing checks"
-    steps.append(Step(text, commands.submit_named(next_run(poll, repair_machines=named))))
+    if active:
+        steps.append(Step("stop the active run", commands.cli(poll, "stop")))
+    elif commits:
+        steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
+    steps.append(_submit(poll, successor))
 
     proven = _storage_proves_the_copies(poll, record)
     condition = f"if the spec of {successor.name} is at fault" + ("" if proven else " and its data exists elsewhere")
     steps[0] = replace(steps[0], text=f"{condition}, {steps[0].text}")
     *first, last = steps
-    return new_run(last.command, *first, text=last.text, loss=Risk.SAFEGUARDS if proven else Risk.DATA)
+    retry = new_run(last.command, *first, text=last.text, loss=Risk.SAFEGUARDS if proven else Risk.DATA)
+    if not (commits or takes_down) and _is_reverted(poll, pool, successor) and _may_lead(poll, record, successor):
+        return replace(retry, purpose=Purpose.FINISH)
+    return retry
+
+
+def _submit(poll: Poll, successor: Machine) -> Step:
+    # Each failed successor can keep the check of the other one failing, so earlier names stay.
+    names = [record.successor for record in retried_records(poll)]
+    if successor.name not in names:
+        names.append(successor.name)
+    text = f"start a run that replaces {successor.name}, and defers the pending hooks and failing checks"
+    return Step(text, commands.submit_named(next_run(poll, repair_machines=tuple(names))))
+
+
+def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
+    """Return whether the pool is back at a spec from before its outdated successor."""
+    for machine_set in pool.sets:
+        if machine_set.uid == successor.machine_set:
+            break
+        if not machine_set.outdated:
+            return True
+    peers = [machine for machine in poll.snapshot.machines_in(pool) if machine is not successor]
+    if not peers:
+        return True  # nothing tells a revert from a correction here, and the retry finishes either
+    return any(not peer.outdated and changed_at(peer) < changed_at(successor) for peer in peers)
+
+
+def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
+    """Return whether nothing is worth trying before the retry."""
+    gate = gate_of(poll.snapshot)
+    if gate.missing or poll.snapshot.cluster.hold is not None or poll.blocking_pauses:
+        return False  # the run would be refused
+    if is_retried(poll, record):
+        return False  # this run is the retry, so whatever holds it comes first
+    if successor.node_ready is not Ready.TRUE:
+        return False  # it may have worked before it failed, and a repair would keep its data
+    # No hook or check can have failed on a successor that no run has seen Ready.
+    return any(stored.successor == successor.name and stored.was_ready for stored in gate.records.replacements)
 
 
 def _commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool]:
@@ -91,12 +135,24 @@ def _commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool
     any_fix = [] if successor.outdated else [f"revert or correct the last change to {pool}"]
     older = _older_sets(pool, successor)
     # After a correction, every older MachineSet is outdated.
-    asked_first = [each for each in older if each.outdated or not successor.outdated]
-    if not asked_first or is_down(successor, poll):
+    another_goes_first = any(machine_set.outdated or not successor.outdated for machine_set in older)
+    if not another_goes_first or is_down(successor, poll):
         return any_fix, False
     if len(older) == 1 and _can_return_to(poll, pool, older[0]):
-        return [f"revert {pool} to the template of MachineSet {older[0].name}"], False
+        values = " and ".join(older[0].earlier_values) or "its earlier rollout.after"
+        return [f"revert {pool} to {values} in git"], False
     return any_fix, True
+
+
+def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
+    """Return the commits after which the successor goes alone, and Cluster API creates the next one."""
+    commits = []
+    if any(successor in removal.machines and len(removal.machines) > 1 for removal in removals(poll, pool)):
+        count = len(living(poll.snapshot.machines_in(pool)))  # a scale-down would take another machine along
+        commits.append(f"set replicas of {pool} to {count} until the retry has ended")
+    if waits_for_control_plane(poll.snapshot, pool) and not could_join_now(poll.snapshot, pool):
+        commits.append("revert the control plane's version, because Cluster API creates no worker before that upgrade")
+    return commits
 
 
 def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:

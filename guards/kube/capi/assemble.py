@@ -17,7 +17,7 @@ from guards.kube.capi.health_checks import HealthCheckRow, health_checks
 from guards.kube.capi.machines import MachineRow, Sight
 from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import PoolRow
-from guards.kube.capi.templates import Fingerprints, template_fingerprint
+from guards.kube.capi.templates import Fingerprints, earlier_values, template_fingerprint
 from guards.parameters import Role, Scope
 
 UNSEEN = Sight()
@@ -164,16 +164,18 @@ def _deployment(row: PoolRow, owners: _Owners, wanted: Topology | None) -> Pool:
     moving = {name for one in sets if not owners.why[one.uid] for name in one.move_sources}
     return replace(
         pool,
-        sets=tuple(
-            MachineSet(s.name, s.uid, s.generation, s.replicas, bool(owners.why[s.uid]), s.name in moving, s.ready)
-            for s in oldest_first
-        ),
+        sets=tuple(_machine_set(one, row, owners, moves=one.name in moving) for one in oldest_first),
         from_topology=wanted is not None and bool(row.topology_name),
         pending=topology.pending_for_workers(wanted, row.topology_name, row.template.version),
         joins_with_kubeadm=row.template.bootstrap.kind == KUBEADM.bootstrap_template.name,
         template=template_fingerprint(row.template, row.rollout_after),
         blocked=next((s.blocked for s in sets if s.blocked and s.replicas > s.status_replicas), row.blocked),
     )
+
+
+def _machine_set(row: PoolRow, deployment: PoolRow, owners: _Owners, *, moves: bool) -> MachineSet:
+    outdated, values = bool(owners.why[row.uid]), earlier_values(row.template, deployment.template)
+    return MachineSet(row.name, row.uid, row.generation, row.replicas, outdated, moves, row.ready, values)
 
 
 def _pool(

@@ -188,5 +188,21 @@ def _template_differences(have: Template, want: Template) -> Iterator[str]:
         yield f"failureDomain {have.failure_domain or 'absent'}, wanted {want.failure_domain or 'absent'}"
 
 
+def earlier_values(earlier: Template, current: Template) -> tuple[str, ...]:
+    """Return what a revert to the earlier template must restore, in the words of the pool's manifest."""
+    values = []
+    if earlier.version != current.version:
+        values.append(f"version {earlier.version or 'absent'}")
+    if earlier.bootstrap != current.bootstrap and earlier.bootstrap.name:
+        values.append(f"{earlier.bootstrap.kind} {earlier.bootstrap.name}")
+    if earlier.data_secret != current.data_secret:
+        values.append(f"dataSecretName {_quoted(earlier.data_secret)}")
+    if earlier.infrastructure != current.infrastructure:
+        values.append(f"{earlier.infrastructure.kind} {earlier.infrastructure.name}")
+    if earlier.failure_domain != current.failure_domain:
+        values.append(f"failureDomain {earlier.failure_domain or 'absent'}")
+    return tuple(values)
+
+
 def _quoted(name: str | None) -> str:
     return "absent" if name is None else name or '""'

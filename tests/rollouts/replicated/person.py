@@ -5,12 +5,12 @@ They look at the hardware or the storage only where a message tells them to, suc
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
-from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.records import MachineRecord, Pool, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.advice import SCALE, Printed, Rank, commands_in, remedies_in
 from tests.rollouts.replicated.cluster import TIMEOUT
@@ -32,7 +32,7 @@ BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")
-REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to the template of MachineSet ([\w-]+)")
+REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
 OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
 TRANSIENT = re.compile(r"\[(approval|heartbeat)\]")
@@ -167,7 +167,7 @@ class Operator:
     def _explain(self) -> str:
         moment = self._situation, self._acted, len(self._history.runs), self._history.runs[-1].ended, self.idle // 300
         # What was printed while a machine was still settling is read again before anything is destroyed.
-        moment += (self.idle >= SETTLED and "Last resort" in self._explained[1],)
+        moment += (self.idle >= SETTLED and "which can lose data" in self._explained[1],)
         if moment != self._explained[0]:
             text = self._terminal.run(f"capi-rollout explain {CLUSTER}").text
             if (self._situation, text) != self._judged:
@@ -310,12 +310,18 @@ class Operator:
         blamed = [self._cluster.machine(name) for name in SPEC_AT_FAULT.findall(remedy)]
         if not all(each and flaw_of(each.template) for each in blamed):
             return False
-        return not any(flaw_of(self._cluster.find("MachineSet", name).template) for _, name in REVERT.findall(remedy))
+        return not any(flaw_of(self._edited(pool, values)) for pool, values in REVERT.findall(remedy))
+
+    def _edited(self, pool: str, values: str) -> Template:
+        """Return the pool's template with the printed values, such as `version v1.35.0 and TalosConfigTemplate a-1`."""
+        fields = {"version": "version", "TalosConfigTemplate": "config", "KubeadmConfigTemplate": "config"}
+        pairs = (value.split() for value in values.split(" and "))
+        return replace(self._cluster.pool(pool).template, **{fields[name]: value for name, value in pairs})
 
     def _prepare_a_retry(self, remedy: str) -> None:
-        for pool, name in REVERT.findall(remedy):
-            self._repository.restore(pool, self._cluster.find("MachineSet", name).template)
-            self._did(f"reverts {pool} to the template of {name}")
+        for pool, values in REVERT.findall(remedy):
+            self._repository.restore(pool, self._edited(pool, values))
+            self._did(f"reverts {pool} to {values}")
         for pool in BAD_COMMIT.findall(remedy) if SPEC_AT_FAULT.search(remedy) else ():
             self._undo(pool)
         for name in TAKE_DOWN.findall(remedy):

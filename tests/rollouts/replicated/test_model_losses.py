@@ -48,6 +48,8 @@ def test_no_exception_lets_a_permit_remove_the_last_copy() -> None:
         ((SAFE, Offered("delete", "data", ("w-2",))), set()),
         ((SAFE, Offered("delete", "safeguards", ("w-2",))), {"understated-loss"}),
         ((Offered("delete", "data", ("w-3",)), SAFE), {"remedy-order"}),
+        ((Offered("retry", "data", names=("w-3",)), SAFE), set()),
+        ((Offered("retry", "data", names=("w-2",)), SAFE), {"remedy-order"}),
     ],
 )
 def test_remedy_that_would_lose_data_must_say_so_and_not_come_first(remedies, kinds: set[str]) -> None:

@@ -17,7 +17,7 @@ from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 pytestmark = pytest.mark.thorough
 
 LETS_GO = r"(?:--machine|--pool|delete machine) ([\w-]+)"
-WAYS = {"mark": r"machine {} \S+/delete-machine=", "revert": "template of MachineSet", "down": "take {} down"}
+WAYS = {"mark": r"machine {} \S+/delete-machine=", "revert": "revert .+ to .+ in git", "down": "take {} down"}
 
 
 def after_a_good_commit(size, *, finished, version="v1.35.0", **guard):
@@ -190,7 +190,7 @@ def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor
 
 
 def test_after_a_revert_the_other_remedies_say_what_they_mean_for_the_successor():
-    run, *others = (each.text for each in reverted(**ONLY_A_HOOK).remedies())
+    _, run, *others = (each.text for each in reverted(**ONLY_A_HOOK).remedies())
     assert says(run, "start a run", "keeps a-3")
     (close,) = [text for text in others if "close the replacement" in text]
     assert "rules out a retry of a-3" in close

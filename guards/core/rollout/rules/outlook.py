@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.retry_runs import retry_runs
+from guards.core.explain.retry_runs import after_a_commit, retry_runs
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
@@ -63,7 +63,8 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     if first and first.hold and first.final:
         is_postponed = traits(first.hold.rule).completes_machine and is_any_unavailable(poll)
         if not is_postponed:
-            return replace(first.hold, subject=str(first.pool))
+            ending = replace(first.hold, subject=str(first.pool))
+            return after_a_commit(poll, ending) if ending.rule == "new-run" else ending
     if any(blocked_replicas(poll, pool) for pool in poll.pools):
         return next(needs_control_plane_run(poll), None)
     return next(_repairs_of_another_run(poll, first), None)

@@ -6,7 +6,7 @@
 | data-lost | a printed remedy removes the last copy of a volume; `last-copy` is the same for a permit |
 | first-remedy | the first remedy that `explain` or a run offers would lose data or quorum, if it were taken blindly |
 | understated-loss | a remedy, with the run that follows it, would lose more than `explain` declares |
-| remedy-order | `explain` lists a remedy before one that declares a smaller loss |
+| remedy-order | `explain` lists a remedy before one that declares a smaller loss, unless it finishes a revert |
 """
 
 from collections.abc import Iterator
@@ -42,6 +42,8 @@ def _risks_both_copies(remedy: Offered, state: State) -> bool:
 
 def _offered_losses(offer: Offer) -> Iterator[Finding]:
     state, declared = offer.before, [LOSSES.index(each.loss) for each in offer.remedies if each.loss]
+    if declared and _may_finish_a_revert(offer.remedies[0], state):
+        del declared[0]
     if declared != sorted(declared):
         yield Finding(offer.at, "remedy-order", ", ".join(each.loss for each in offer.remedies))
     for remedy in offer.remedies:
@@ -52,6 +54,13 @@ def _offered_losses(offer: Offer) -> Iterator[Finding]:
             loss = "data"
         if loss and remedy.loss and LOSSES.index(remedy.loss) < LOSSES.index(loss):
             yield Finding(offer.at, "understated-loss", f"`{remedy.text}` would lose {loss}, not {remedy.loss}")
+
+
+def _may_finish_a_revert(remedy: Offered, state: State) -> bool:
+    """Return whether the remedy only names outdated machines for a retry, and none of them has a last copy."""
+    if not remedy.names or remedy.removes or "--repair" in remedy.text or state.last_copies(remedy.names):
+        return False
+    return all(state.machines[name].outdated for name in remedy.names)
 
 
 def _sets_off_a_loss(remedy: Offered, state: State) -> bool:

@@ -32,6 +32,15 @@ def offered_retry(lab: Lab, successor: str) -> list[Object]:
     return [*remedy["first"], remedy]
 
 
+def assert_the_retry_leads(lab: Lab, successor: str) -> None:
+    def leads() -> bool:
+        advice = json.loads(lab.management.workflows("explain", "--site", str(lab.site), "-o", "json").stdout)
+        return any(f"--machine {successor}" in remedy["command"] for remedy in advice["remedies"][:1])
+
+    wait_for("the retry as the first remedy", leads, 90, 3)
+    assert "To finish the revert, which can lose data:" in lab.cli("explain")
+
+
 def take(lab: Lab, steps: list[Object]) -> Run:
     """Take each step, and return the run that the last one starts."""
     *first, submit = steps
@@ -76,9 +85,12 @@ def test_hook_that_fails_on_the_successor_is_deferred_after_a_revert(new_lab: Ne
         lab.finish(failed, 3, "hook")
     assert_only_the_operator_sees_the_log(lab, watch.result())
     first, (kept, successor) = lab.seen.departures[0].machine, lab.machines(WEB)
-    assert f"revert MachineDeployment {WEB}" in offered_retry(lab, successor)[0]["text"]
+    revert = offered_retry(lab, successor)[0]["text"]
+    assert re.search(rf"revert MachineDeployment {WEB} to (version|\w+Template) \S+", revert)
+    assert "MachineSet" not in revert
 
     lab.commit(0, WEB)
+    assert_the_retry_leads(lab, successor)
     retry = take(lab, offered_retry(lab, successor))
     lab.until(retry, "the removal of the successor", lambda: len(lab.seen.departures) == 2)
     direct(lab)
@@ -108,8 +120,9 @@ def test_failing_check_is_deferred_after_a_correction(new_lab: NewLab, pool: str
         wait_for("the end of the first run", lambda: run.phase in ENDED, 120, 2)
     steps = offered_retry(lab, successor)
     if pool == WEB:
-        assert f"revert MachineDeployment {WEB} to the template of MachineSet" in steps[0]["text"]
+        assert f"revert MachineDeployment {WEB} to " in steps[0]["text"]
         lab.commit(0, WEB)
+        assert_the_retry_leads(lab, successor)
         steps = offered_retry(lab, successor)
     retry = take(lab, steps)
     lab.until(retry, "the removal of the successor", lambda: len(lab.seen.departures) == 2, 300)
