@@ -15,6 +15,7 @@ from guards.core.outcomes import Outcome as Unmet
 from guards.core.outcomes import Status
 from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import drill_message
+from guards.core.rollout.rules.requirements import provider_fits
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.drill.calls import trial_call
@@ -74,6 +75,10 @@ class Drill:
     def _cluster(self, snapshot: Snapshot) -> DrillRow:
         mode = "enforce mode" if self.parameters.enforce else "watch mode, which has no preconditions, checks or hooks"
         name = f"{snapshot.cluster.namespace}/{snapshot.cluster.name}"
+        if refusal := next(
+            provider_fits(Poll(snapshot, RunState(started_at=snapshot.taken_at), self.parameters)), None
+        ):
+            return DrillRow("cluster", "bad", str(refusal), "capi-rollout doctor")
         return DrillRow("cluster", "good", f"read {name} with {len(snapshot.machines)} machines; {mode}")
 
     def _preconditions(self, snapshot: Snapshot) -> Iterator[DrillRow]:

@@ -30,7 +30,7 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
 from workflows.doctor import access, volumes
-from workflows.doctor.controllers import IMAGE, config_map_of, container_of
+from workflows.doctor.controllers import IMAGE, config_map_of
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import (
     BINDING,
@@ -49,6 +49,7 @@ from workflows.doctor.kinds import (
     SERVICE_ACCOUNT,
     STORAGE_CLASS,
 )
+from workflows.holding.deployments import container_of
 from workflows.live.checks import try_checks
 from workflows.live.mode import Liveness, Proof, prove
 from workflows.manifests import rbac, settings

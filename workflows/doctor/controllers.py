@@ -1,13 +1,13 @@
 """Read a workflow controller's settings from its Deployment and ConfigMap, with the controller's own precedence."""
 
-import re
 from dataclasses import dataclass
 
 import yaml
 
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, items, strings, text, texts
+from guards.kube.fields import describe, strings, text
 from guards.kube.ports import Object
+from workflows.holding.deployments import container_of, option, variable
 
 IMAGE = "workflow-controller"
 CONFIG_MAP_NAME = "workflow-controller-configmap"
@@ -32,7 +32,7 @@ class Controller:
 
     def variable(self, name: str) -> str:
         """Return the value of one of the controller's environment variables, or "" if it is unset."""
-        return _variable(self.deployment, container_of(self.deployment, IMAGE) or {}, name)
+        return variable(self.deployment, container_of(self.deployment, IMAGE) or {}, name)
 
     def setting(self, name: str) -> object:
         """Return one top-level setting from the Argo controller's ConfigMap, or None.
@@ -62,15 +62,9 @@ class Controller:
             raise Malformed(describe(self.config_map), "has a value that is not valid YAML") from error
 
 
-def container_of(deployment: Object, image: str) -> Object | None:
-    """Return the container that runs this image, from any registry."""
-    containers = items(deployment, "spec", "template", "spec", "containers")
-    return next((each for each in containers if re.fullmatch(rf"(.*/)?{image}([:@].*)?", text(each, "image"))), None)
-
-
 def config_map_of(deployment: Object) -> tuple[str, str]:
     """Return the namespace and name of the Argo workflow controller's ConfigMap."""
-    return _own_namespace(deployment), option(deployment, "configmap") or CONFIG_MAP_NAME
+    return _own_namespace(deployment), option(deployment, "configmap", image=IMAGE) or CONFIG_MAP_NAME
 
 
 def managed_namespace(deployment: Object) -> str:
@@ -78,37 +72,10 @@ def managed_namespace(deployment: Object) -> str:
 
     Argo ignores --managed-namespace without --namespaced.
     """
-    if option(deployment, "namespaced", switch=True).lower() not in ("1", "t", "true"):
+    if option(deployment, "namespaced", switch=True, image=IMAGE).lower() not in ("1", "t", "true"):
         return ""
-    return option(deployment, "managed-namespace") or _own_namespace(deployment)
+    return option(deployment, "managed-namespace", image=IMAGE) or _own_namespace(deployment)
 
 
 def _own_namespace(deployment: Object) -> str:
-    return option(deployment, "namespace") or text(deployment, "metadata", "namespace")
-
-
-def option(deployment: Object, name: str, *, switch: bool = False, image: str = IMAGE) -> str:
-    """Return the value of a controller's command-line flag `--NAME`, falling back to the environment variable
-    ARGO_NAME, then to "".
-
-    If the flag is repeated, the last value wins.
-    """
-    container = container_of(deployment, image) or {}
-    words = [*texts(container, "command"), *texts(container, "args")]
-    value = None
-    for word, following in zip(words, [*words[1:], ""], strict=False):
-        flag, equals, attached = word.partition("=")
-        if flag == f"--{name}" or (flag, name) == ("-n", "namespace"):
-            value = attached if equals else "true" if switch else following
-    if value is None:
-        return _variable(deployment, container, f"ARGO_{name.upper().replace('-', '_')}")
-    return re.sub(r"\$\((\w+)\)", lambda found: _variable(deployment, container, found[1]) or found[0], value)
-
-
-def _variable(deployment: Object, container: Object, name: str) -> str:
-    entry = next((each for each in reversed(items(container, "env")) if text(each, "name") == name), {})
-    if text(entry, "valueFrom", "fieldRef", "fieldPath") == "metadata.namespace":
-        return text(deployment, "metadata", "namespace")
-    if "valueFrom" in entry:
-        raise Malformed(describe(deployment), f"takes {name} from another object, which is not read")
-    return text(entry, "value")
+    return option(deployment, "namespace", image=IMAGE) or text(deployment, "metadata", "namespace")

@@ -5,18 +5,18 @@ The workflow's pods never read them.
 
 from guards.kube.access import ARGO, SECRET, Kind
 from guards.kube.argo.applied import CONFIG_MAP
+from workflows.holding.deployments import SERVICE_ACCOUNT
+from workflows.holding.policy import POLICY
 from workflows.live.feature_gates import DEPLOYMENT
 from workflows.verify.objects import EVENT_SOURCE, SENSOR
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
-SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 EVENT_BUS = Kind("EventBus", ARGO, "eventbus", ("v1alpha1",))
 CRON_WORKFLOW = Kind("CronWorkflow", ARGO, "cronworkflows", ("v1alpha1",))
 CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO, "clusterworkflowtemplates", ("v1alpha1",))
 _ADMISSION = "admissionregistration.k8s.io"
-POLICY = Kind("ValidatingAdmissionPolicy", _ADMISSION, "validatingadmissionpolicies", ("v1",))
 BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmissionpolicybindings", ("v1",))
 
 EVERYWHERE = ""

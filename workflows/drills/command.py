@@ -37,6 +37,8 @@ def drill(
     `drill: true`; of the others it starts the pod with the command replaced. Like `submit`, it uses ARGO_SERVER.
     """
     from guards.drill.rows import lines, tally
+    from guards.kube.api.client import Client
+    from workflows.drills.gate import gate_rows
     from workflows.drills.workflow import perform
     from workflows.submission.backend import argo_server
 
@@ -46,6 +48,8 @@ def drill(
     server = argo_server(which.kubeconfig, which.context)
     with closing(server) if server else which.connected() as backend:
         name, rows = perform(backend, where, limit, say)
+        if isinstance(backend, Client):
+            rows = [*rows, *gate_rows(backend, where)]
     width = min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST)
     typed = [replace(row, next=program.as_typed(row.next)) for row in rows]
     failed = [row.item for row in rows if row.result == "bad"]

@@ -16,8 +16,10 @@ from guards.kube.fields import annotation, describe, label, mapping, replicas, t
 from guards.kube.ports import Object
 from guards.parameters import Role, Scope
 from guards.shared.naming import CLUSTER_LABEL
-from workflows.doctor.checks.providers import account_of, provider_rows
+from workflows.doctor.checks.providers import controller_rows
 from workflows.doctor.rows import Mark
+from workflows.holding.deployments import account_of, controller_of
+from workflows.holding.gaps import Evidence, Subject, annotations_of, gap_of
 from workflows.yamls import plain as yamls
 
 TOPOLOGY_OWNED = "topology.cluster.x-k8s.io/owned"
@@ -56,15 +58,17 @@ def gating(
     adapter: Adapter, control_plane: Object, machines: list[Object], controllers: list[Object], has_policies: bool
 ) -> tuple[bool, list[str]]:
     """Return whether the Cluster can use enforce mode, and notes on why it cannot or on what could not be verified."""
-    rows = list(provider_rows(adapter, machines, controllers))
-    against = [row.seen for row in rows if row.mark is Mark.BAD]
+    pool = Subject(adapter.kind.name, text(control_plane, "metadata", "name"), Scope.CONTROL_PLANE, (adapter.provider,))
+    running = tuple(controller_of(deployment, adapter) for deployment in controllers)
+    gap = gap_of(pool, Evidence(controllers=running, annotations=annotations_of(machines)))
+    against = [f"{pool}: {gap.cause}"] if gap else []
     if not has_policies:
         against.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
     if (size := replicas(control_plane, *adapter.replicas_path)) < 3:
         against.append(f"runs refuse a control plane with fewer than 3 replicas, and it has {size}")
     if against:
         return False, [f"watch mode only: {reason}" for reason in against]
-    notes = [f"enforce mode, but {row.seen}" for row in rows if row.mark is Mark.UNKNOWN]
+    notes = [f"enforce mode, but {row.seen}" for row in controller_rows(adapter, running) if row.mark is Mark.UNKNOWN]
     if isinstance(adapter.gate, DeleteGate) and not controllers:
         notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
     return True, notes

@@ -27,12 +27,16 @@ if TYPE_CHECKING:
     from workflows.site import Image
 
 EXAMPLE_IMAGE = f"registry.example.org/capi-rollout/guards:{__version__}"
-OFFLINE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine"
+OFFLINE = "capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine --provider talos"
 EXAMPLES = f"""\b
 examples:
   capi-rollout init --image {EXAMPLE_IMAGE} --install-crd
   capi-rollout init --context mgmt --site ~/gitops/rollout.yaml
-  {OFFLINE}      offline"""
+  {OFFLINE}   offline"""
+ASSUMED = (
+    "warning: without --provider, controlPlaneProvider is assumed to be talos. With any other provider, the gate would "
+    "NOT hold the control plane: correct that key before you export (docs/providers.md)"
+)
 StepImage = Annotated[
     str | None,
     typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
@@ -133,7 +137,8 @@ def _given(cluster: str | None, namespace: str, machines: str, provider: str | N
     if cluster is None or not kind:
         raise Problem(Exit.USAGE, "--machines takes a value like v1alpha3/MetalMachine, and needs --cluster NAME")
     prefix, _, name = cluster.rpartition("/")
+    notes = () if provider else (ASSUMED,)
     if (provider := provider or registry.DEFAULT) not in registry.PROVIDERS:
         raise Problem(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
     adapter, kinds = registry.of_provider(provider), (infrastructure_kind(kind, INFRASTRUCTURE, version),)
-    return Cluster(prefix or namespace, name, kinds, adapter is None or adapter.gate is not None, provider=provider)
+    return Cluster(prefix or namespace, name, kinds, adapter is None or adapter.gate is not None, notes, provider)

@@ -5,8 +5,8 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotFound, NotServed
 from guards.kube.fields import label, text
 from guards.kube.ports import Object
-from workflows.doctor.controllers import container_of
 from workflows.doctor.kinds import EVENT_BUS, EVERYWHERE, SENSOR
+from workflows.holding.deployments import container_of
 from workflows.manifests.metadata import PART_OF
 from workflows.sensor import NAME, runs_namespace
 from workflows.site import EventBus

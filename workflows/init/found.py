@@ -15,9 +15,9 @@ from guards.kube.fields import label, text
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.storage import Entry
-from workflows.doctor.checks import providers
-from workflows.doctor.controllers import IMAGE, Controller, config_map_of, container_of
+from workflows.doctor.controllers import IMAGE, Controller, config_map_of
 from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVERYWHERE, NAMESPACE, POLICY
+from workflows.holding.deployments import container_of, provider_deployments
 from workflows.init import advice, event_bus, talosctl
 from workflows.init.hosts import notes_on_hosts
 from workflows.site import Site
@@ -122,7 +122,7 @@ def _cluster(  # noqa: PLR0913 - what `clusters` reads once for all Clusters
         notes: tuple[str, ...] = (advice.workers_only(item, enforce=has_policies), *edits(enforce=has_policies))
         return Cluster(*key, _machine_kinds(client, templates), has_policies, notes, registry.OTHER)
     templates.insert(0, reference(control_plane, *adapter.infrastructure_path))
-    found = providers.controllers(adapter, controllers, key[0])
+    found = provider_deployments(adapter, controllers, key[0])
     enforce, reasons = advice.gating(adapter, control_plane, machines, found, has_policies)
     own = () if exempt.control_plane else advice.strategy_edits(item, control_plane, adapter, enforce=enforce)
     notes = (*reasons, *own, *edits(enforce=enforce))

@@ -101,7 +101,7 @@ def _talosctl(clusters: Sequence[Cluster]) -> str:
 
 def _cluster(cluster: Cluster) -> str:
     lines = [f"  - name: {json.dumps(cluster.name)}", f"    namespace: {json.dumps(cluster.namespace)}"]
-    lines += [] if cluster.provider == registry.DEFAULT else [f"    controlPlaneProvider: {cluster.provider}"]
+    lines += [f"    controlPlaneProvider: {cluster.provider}  # the gate holds no other: docs/providers.md"]
     lines += (
         [f"    controlPlaneServiceAccount: {json.dumps(cluster.service_account)}"] if cluster.service_account else []
     )

@@ -9,13 +9,18 @@ from tempfile import TemporaryDirectory
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
+from workflows.doctor.checks.gate import namespace_label
+from workflows.doctor.checks.providers import control_plane_gap
+from workflows.doctor.collect import read
+from workflows.doctor.facts import Facts
 from workflows.init import config_file, found, image, register, text
 from workflows.init.storage import Access
 from workflows.install.steps import Step
-from workflows.site import Image, Site
+from workflows.site import Cluster, Image, Site
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import Problem
 
@@ -62,16 +67,29 @@ def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
         draft.write_text(content, encoding="utf-8")
         site = load_site(draft, for_export=True)
     write = partial(config_file.write, asked.path, content)
-    step = Step(f"Write {asked.path}", write, tuple(_described(site)))
+    step = Step(f"Write {asked.path}", write, tuple(_described(read(client, site))))
     notes = [f"{each}: {note}" for each in clusters for note in each.notes]
     return Config(site, (step,), (*notes, *runs.notes))
 
 
-def _described(site: Site) -> Iterator[str]:
-    for each in site.clusters:
-        mode = "gated" if site.enforces(each) else "NOT gated (watch mode)"
-        yield f"cluster {each.namespace}/{each.name}: {site.provider_of(each)}, {mode}"
+def _described(facts: Facts) -> Iterator[str]:
+    site = facts.site
+    for cluster in site.clusters:
+        yield f"cluster {cluster.namespace}/{cluster.name}: {site.provider_of(cluster)}, {_mode(facts, cluster)}"
     yield f"runs in namespace {site.argo.namespace}, with the image {site.image.reference}"
+
+
+def _mode(facts: Facts, cluster: Cluster) -> str:
+    if not facts.site.enforces(cluster):
+        return "NOT gated (watch mode)"
+    try:
+        if disabled := next(namespace_label(facts, cluster), None):
+            return f"enforce mode, but {disabled.seen}"
+        if gap := control_plane_gap(facts, cluster, applied=False):
+            return f"enforce mode, but {gap}"
+    except KubeError as error:
+        return f"enforce mode, but whether the gate can hold it is unknown: {error}"
+    return f"gated, except for {', '.join(cluster.exempt.keys)}" if cluster.exempt.keys else "gated"
 
 
 def existing(client: Client, controllers: list[Object], asked: Asked) -> Config:
@@ -80,7 +98,7 @@ def existing(client: Client, controllers: list[Object], asked: Asked) -> Config:
     if contradiction := next(_contradictions(site, asked), None):
         raise Problem(Exit.USAGE, f"{asked.path} {contradiction}")
     listed = {(each.namespace, each.name) for each in site.clusters}
-    notes = [f"{asked.path}: {line}" for line in _described(site)]
+    notes = [f"{asked.path}: {line}" for line in _described(read(client, site))]
     for each in found.clusters(client, controllers, site):
         if (each.namespace, each.name) in listed:
             notes += (f"{each}: {note}" for note in each.notes)

@@ -12,9 +12,10 @@ from guards.kube.fields import label
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import Check, examine
-from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
+from workflows.doctor.checks.programs import ARGO_RELEASES
 from workflows.doctor.collect import look, read
 from workflows.doctor.rows import Mark, Row
+from workflows.holding.deployments import dotted
 from workflows.init import event_bus, found
 from workflows.install import access, config, gates, manifests, sync_period
 from workflows.install.steps import Step

@@ -22,8 +22,8 @@ from workflows.doctor.checks.sync_period import (
     operator_of,
     running,
 )
-from workflows.doctor.controllers import container_of
 from workflows.doctor.kinds import DEPLOYMENT
+from workflows.holding.deployments import container_of
 from workflows.install.steps import Step
 from workflows.site import Site
 

@@ -5,7 +5,7 @@ from datetime import datetime
 from guards.core.gate.plan import Turn, plan
 from guards.core.poll import Poll
 from workflows.live.base_document import Document
-from workflows.live.gate import Admission, active_overrides, admission, is_gated
+from workflows.live.gate import Admission, active_overrides, admission, is_in_effect
 from workflows.live.mode import Liveness
 from workflows.live.replacements import replacements_of
 from workflows.live.situation import Situation
@@ -72,17 +72,28 @@ class ReplacementStatus(Document):
     """
 
 
+class UngatedPool(Document):
+    """A pool whose machines go without permits, although the admission policy is active."""
+
+    kind: str
+    pool: str
+    reason: str
+    intended: bool
+    """True for an exempt pool or an unsupported kind. Any other makes the gate's `state` `down`."""
+
+
 class GateStatus(Document):
     """The admission gate of enforce mode."""
 
     state: Liveness
     reason: str
-    """Why the admission policy is not active (`state` is `down`) or could not be tested (`unverified`)."""
+    """Why the policy is not active or misses a pool (`state` is `down`) or could not be tested (`unverified`)."""
     pending: tuple[NextRemoval, ...]
-    """The next removal of each pool, in rollout order. Empty if the gate is not working (`state` is `down`)."""
+    """The next removal of each pool, in rollout order. Empty if the admission policy is not active."""
     overrides: tuple[OverrideStatus, ...]
     replacements: tuple[ReplacementStatus, ...] = ()
     """The unfinished machine replacements, oldest first. The rollout is not complete while there is one."""
+    ungated: tuple[UngatedPool, ...] = ()
 
 
 def gate_status(now: Situation, poll: Poll) -> GateStatus | None:
@@ -94,9 +105,13 @@ def gate_status(now: Situation, poll: Poll) -> GateStatus | None:
         return None
     overrides = active_overrides(poll.snapshot)
     return GateStatus(
-        state=now.proof.state,
-        reason=now.proof.reason,
-        pending=tuple(_next_removal(poll, turn) for turn in plan(poll) if is_gated(poll.snapshot)),
+        state=Liveness.DOWN if now.faults else now.proof.state,
+        reason="; ".join(map(str, now.faults)) or now.proof.reason,
+        ungated=tuple(
+            UngatedPool(kind=gap.pool.kind, pool=gap.pool.name, reason=gap.cause, intended=not gap.is_fault)
+            for gap in now.gaps
+        ),
+        pending=tuple(_next_removal(poll, turn) for turn in plan(poll) if is_in_effect(poll.snapshot)),
         overrides=tuple(OverrideStatus.model_validate(each, from_attributes=True) for each in overrides),
         replacements=tuple(ReplacementStatus.model_validate(r, from_attributes=True) for r in replacements_of(now)),
     )

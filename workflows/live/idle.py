@@ -149,6 +149,8 @@ def refused(now: Situation) -> Iterator[Insight]:
         return
     final = {turn.hold.rule for turn in plan(poll) if turn.hold and turn.final and is_gated(poll.snapshot)}
     shown = final | {each.rule for each in violations(poll)}  # they have notices of their own
+    if now.faults:
+        shown.add("provider")  # `gate_health` has the cause and its remedy
     # With an unsupported control plane, the advised run covers only the workers.
     settings = configuration(poll) if now.live or not poll.snapshot.unsupported_control_plane else ()
     found = dict.fromkeys((*settings, *([] if now.live else next_refusals(now))))

@@ -3,10 +3,12 @@
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.wording import few
 from guards.shared.durations import format_duration
 from guards.shared.suspension import WAIT
 from guards.shared.text import printable
 from workflows.live.document import MachineStatus, PoolStatus, RunStatus, Status
+from workflows.live.gate_status import GateStatus
 from workflows.live.insight import Insight, Level
 from workflows.live.progress import AT_REST, Phase
 from workflows.live.run import SuspendedFor
@@ -39,9 +41,16 @@ def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled
 
 def _head(status: Status) -> Iterator[Styled]:
     versions = " → ".join(", ".join(each) for each in (status.version_from, status.version_to) if each)
-    gate = f"gate {status.gate.state}" if status.gate else ""
+    gate = _gate(status.gate) if status.gate else ""
     yield "   ".join(filter(None, (f"{status.namespace}/{status.cluster}", versions, gate, _left(status)))), "bold"
     yield (_run(status.run, status.looked_at) if status.run else "no runs found"), "dim"
+
+
+def _gate(gate: GateStatus) -> str:
+    if missed := [entry.pool for entry in gate.ungated if not entry.intended]:
+        return f"gate {gate.state} for {few(missed)}"
+    exceptions = f", except for {few(entry.pool for entry in gate.ungated)}" if gate.ungated else ""
+    return f"gate {gate.state}{exceptions}"
 
 
 def _left(status: Status) -> str:

@@ -2,27 +2,52 @@
 start their rollout.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
+from guards.core.wording import few
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
+from workflows.holding.gaps import Gap
 from workflows.live.insight import Insight, Level
 from workflows.plan.changes import Place, place_of
+from workflows.plan.commit import Change
+from workflows.plan.focus import focused
 from workflows.verify.rules.exempt import run_values
-from workflows.verify.rules.parallel import gated
+from workflows.verify.rules.gate import gaps_in, gated
 from workflows.verify.tree import Tree
 
 
-def enforced(after: Tree, before: Tree, places: Iterable[Place]) -> dict[Place, tuple[str, ...]]:
+def enforced(after: Tree, before: Tree, gaps: Mapping[Place, list[Gap]]) -> dict[Place, tuple[str, ...]]:
     """Return the `workerOrder` setting of each cluster that is in enforce mode both before and after the commits.
 
     If the commits themselves turn on enforce mode for a cluster, it is left out: its rollout could start before its
-    gate is installed.
+    gate is installed. So is a cluster whose gate misses a pool. `gaps` has the clusters to consider.
     """
     both = _gated_places(after) & _gated_places(before)
-    return {place: names_in(after, place, "workerOrder") for place in places if place in both}
+    sound = (place for place in gaps if not any(gap.is_fault for gap in gaps[place]))
+    return {place: names_in(after, place, "workerOrder") for place in sound if place in both}
+
+
+def gaps_at(tree: Tree, places: Collection[Place]) -> dict[Place, list[Gap]]:
+    """Return the pools of each of these clusters that its gate does not hold."""
+    gaps: dict[Place, list[Gap]] = {place: [] for place in places}
+    for place, part in focused(tree, places):
+        for applier, item in part.judged:
+            gaps[place] += gaps_in(tree, applier, item)
+    return gaps
+
+
+def closed_too_late(after: list[Gap], before: list[Gap], changes: Iterable[Change]) -> Iterator[Insight]:
+    """Report a pool that the range both changes and brings under a gate that is installed already."""
+    changed = {(change.pool.kind, change.pool.name) for change in changes}
+    changed -= {(gap.pool.kind, gap.pool.name) for gap in after}
+    for gap in before:
+        if (gap.pool.kind, gap.pool.name) in changed:
+            impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
+            level = Level.ERROR if gap.is_fault else Level.WARNING
+            yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
 
 
 def _gated_places(tree: Tree) -> set[Place]:
@@ -49,7 +74,7 @@ def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
     return tuple(filter(None, values_at(tree, place).get(parameter, "").split(",")))
 
 
-def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insight:
+def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: Sequence[Gap]) -> Insight:
     """Return a note for `plan` that explains whether a run starts automatically in enforce mode or must be submitted.
 
     `scopes` says whether the commit changes the control plane, the workers or both.
@@ -61,4 +86,6 @@ def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope]) -> Insi
         held = "worker"  # the commit may also change an unsupported control plane, which is not gated
         impact, submit = "A change of workers alone triggers no run: submit one.", f"{submit} --scope workers"
     what = f"{cluster} is in enforce mode: after the sync, each {held} is held until a run permits its removal"
+    if gaps:
+        what += f", except in {few(dict.fromkeys(str(gap.pool) for gap in gaps))}"
     return Insight(level=Level.INFO, what=what, impact=impact, commands=(f"{submit} --watch",))

@@ -14,7 +14,7 @@ from workflows.plan.rolling import Sorted, of_rollouts
 from workflows.plan.templates import Missing
 from workflows.verify.findings import Finding, Level
 from workflows.verify.judge import OF_A_CHANGE, broken
-from workflows.verify.rules import appliers, groups, pruned, uncovered
+from workflows.verify.rules import appliers, gate, groups, pruned, uncovered
 from workflows.verify.tree import Tree
 
 Rolled = Mapping[Place, Sequence[Change]]
@@ -52,6 +52,8 @@ def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Sorted]:
     yield from ((found, found.object in touched) for found in groups.misspelt(after))
     # A cluster that rolls out may be the one that has no gate, because the config file misspells it.
     yield from ((found, bool(rolled) or found.object in touched) for found in uncovered.misnamed(after))
+    # Nobody may learn only from the next change of machines that the gate misses them.
+    yield from ((finding, True) for finding in gate.ungated(after))
 
 
 def _newly_caused(after: Tree, before: Tree, sorted_so_far: list[Sorted]) -> Iterator[Sorted]:

@@ -3,13 +3,13 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name
+from guards.shared.naming import permit_name
 from workflows.live.insight import Insight, Level
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import Place
 from workflows.verify.objects import Object
-from workflows.verify.rules.parallel import permit_of
+from workflows.verify.rules.gate import permit_of, why_inactive
 from workflows.verify.tree import Tree
 
 RULE = "gate"
@@ -21,8 +21,7 @@ Gate = tuple[str, str]
 
 def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[Insight]:
     """Yield a notice for each new gate. A gate that goes is recorded as a doubt: it may be holding a rollout now."""
-    known = {item.name for tree in (after, before) for _, item in tree.judged if item.kind == _POLICY}
-    now, was = (list(_gates(tree, known)) for tree in (after, before))
+    now, was = (list(_gates(tree)) for tree in (after, before))
     counts = [Counter(gate for gate, _ in each) for each in (now, was)]
     for _, cluster in counts[0] - counts[1]:
         yield Insight(
@@ -37,14 +36,11 @@ def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[
         accounting.add(doubt, parts)
 
 
-def _gates(tree: Tree, known: set[str]) -> Iterator[tuple[Gate, list[Object]]]:
-    """Yield each gate in force, with its parts. `known` are the policies that either commit has."""
+def _gates(tree: Tree) -> Iterator[tuple[Gate, list[Object]]]:
+    """Yield each gate in force, with its parts."""
     parts = {(item.kind, item.name): item for _, item in tree.judged if item.kind in (_POLICY, "Namespace")}
-    for _, binding in tree.judged:
-        if binding.kind != f"{_POLICY}Binding" or not (permit := permit_of(binding)).startswith(permit_name("")):
-            continue
-        name, policy = binding.root.text("spec", "paramRef", "namespace"), binding.root.text("spec", "policyName")
-        namespace, rules = parts.get(("Namespace", name)), parts.get((_POLICY, policy))
-        is_off = namespace is not None and namespace.label(GATE_LABEL) == GATE_DISABLED
-        if not is_off and (rules or policy not in known):
+    for applier, binding in tree.judged:
+        if (permit := permit_of(binding)) and not why_inactive(tree, applier, binding):
+            name, policy = binding.root.text("spec", "paramRef", "namespace"), binding.root.text("spec", "policyName")
+            namespace, rules = parts.get(("Namespace", name)), parts.get((_POLICY, policy))
             yield (name, permit.removeprefix(permit_name(""))), [binding, *filter(None, (rules, namespace))]

@@ -12,7 +12,7 @@ from workflows.plan.focus import focused
 from workflows.verify.findings import Finding
 from workflows.verify.judge import Rule
 from workflows.verify.rules import appliers, health, health_checks, hosts, pools, references, successors, waves
-from workflows.verify.rules.parallel import gated
+from workflows.verify.rules.gate import gated
 from workflows.verify.tree import Tree
 
 RULES: tuple[Rule, ...] = (

@@ -27,6 +27,8 @@ class Batch:
         self._shared = len(clusters) > 1
         self._spread = len({namespace for namespace, _ in clusters}) > 1
         self.allowed = cache(cluster.allowed)
+        self.discovered = cache(cluster.discovered)
+        self._everywhere = cache(lambda kind, labels: cluster.list(kind, "", labels, dict))
         self._objects: dict[tuple[Kind, str, str], Object] = {}
         self._lists: dict[tuple[Kind, str, str], builtins.list[Object] | None] = {}
 
@@ -48,6 +50,8 @@ class Batch:
         return self._cluster.update_status(kind, namespace, body, dry_run=dry_run)
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
+        if not namespace:  # the same answer for every cluster
+            return [read(item) for item in self._everywhere(kind, labels)]
         wanted = dict(term.partition("=")[::2] for term in labels.split(",") if term)
         key = next((key for key in _NAMES_A_CLUSTER if key in wanted), "")
         found = self._of_all(kind, namespace, key) if self._shared and (key or not wanted) else None

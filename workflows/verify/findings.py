@@ -92,6 +92,7 @@ RULES = {
     "plaintext-secret": "no Secret is in git unencrypted",
     "secret-build": "every encrypted Secret reaches the cluster, decrypted",
     "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
+    "gate": "in enforce mode, the gate can hold each pool that is neither exempt nor of an unsupported kind",
     "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
 }
 """The requirement that each rule checks, by rule id."""

@@ -17,6 +17,7 @@ from workflows.verify.rules import (
     argo,
     changes,
     fixed,
+    gate,
     groups,
     health,
     health_checks,
@@ -56,6 +57,7 @@ def broken(tree: Tree) -> Iterator[Finding]:
 
 OF_WHAT_IS_APPLIED: tuple[Rule, ...] = (
     pools.pools,
+    gate.ungated,
     waves.waves,
     health.health,
     health_checks.health_checks,

@@ -22,6 +22,7 @@ from workflows.verify.appliers.model import Applier, Elsewhere, Engine
 from workflows.verify.appliers.places import Places
 from workflows.verify.appliers.unnamed import unnamed
 from workflows.verify.charts import Charts
+from workflows.verify.configs import Entry, entries_in
 from workflows.verify.edits.effect import Consequence, Effect, consequences
 from workflows.verify.edits.values import Path
 from workflows.verify.kustomize import program
@@ -104,6 +105,11 @@ class Tree:
     def written(self) -> list[Object]:
         """Return all objects as written in their files, before any build."""
         return [item for document in self.documents for item in objects_in(document)]
+
+    @cached_property
+    def entries(self) -> dict[str, list[Entry]]:
+        """Return the clusters of the config files, by name."""
+        return grouped((entry.name, entry) for entry in entries_in(self.documents))
 
     @cached_property
     def applied(self) -> list[Applied]:

@@ -14,7 +14,8 @@ from guards.exits import Exit
 from tests.support.cli.fakeapi import FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Document, Installation
-from workflows.doctor.checks.programs import ARGO_RELEASES, dotted
+from workflows.doctor.checks.programs import ARGO_RELEASES
+from workflows.holding.deployments import dotted
 from workflows.manifests import backstop
 from workflows.site import load
 

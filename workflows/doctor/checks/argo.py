@@ -8,12 +8,13 @@ from guards.kube.fields import describe, items, label, mapping, whole
 from guards.kube.ports import Object
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import ARGO_RELEASES, dotted, release, running, version_of
+from workflows.doctor.checks.programs import ARGO_RELEASES, release, running
 from workflows.doctor.collect import trigger_parts
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, managed_namespace
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
 from workflows.doctor.rows import Mark, Row, bad, good, unknown
+from workflows.holding.deployments import dotted, version_of
 from workflows.manifests.metadata import BACKSTOP
 from workflows.submission.workflow import APPLY
 

@@ -2,8 +2,6 @@
 the same pools.
 """
 
-import json
-import re
 from collections.abc import Iterator
 
 from guards.kube.access import MACHINE_DEPLOYMENT
@@ -14,6 +12,7 @@ from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.holding.policy import read_policy
 from workflows.site import Cluster
 
 
@@ -44,8 +43,7 @@ def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     If they differ, a pool is either not gated at all, or blocked by the gate although no run grants it permits.
     """
     if policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)):
-        pattern = rf"'{re.escape(cluster.name)}/(control-plane|workers/[^']+)'"
-        applied = set(re.findall(pattern, json.dumps(policy.get("spec"))))
+        applied = set(read_policy(policy, cluster.name).exempt)
         for key in sorted(applied.symmetric_difference(cluster.exempt.keys)):
             seen = "exempts {}, but the config file does not" if key in applied else "holds the exempt pool {}"
             what = seen.format(f"{key} of {cluster.namespace}/{cluster.name}")

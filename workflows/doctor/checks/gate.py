@@ -28,9 +28,11 @@ from guards.shared.naming import (
 )
 from workflows.doctor.checks.exempt import policy_matches
 from workflows.doctor.checks.installed import GRANT
+from workflows.doctor.checks.providers import control_plane_gap
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, NAMESPACE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.holding.gaps import Gap
 from workflows.live.mode import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
@@ -91,12 +93,13 @@ def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     proof = facts.proof(cluster)
     apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
+    state = "live for workers only" if _known_gap(facts, cluster) else "live"
     if proof.state is Liveness.LIVE and proof.reason:
         yield unknown(
-            f"{_name(cluster)}: live, but permits do not expire: {proof.reason}", f"capi-rollout export && {apply}"
+            f"{_name(cluster)}: {state}, but permits do not expire: {proof.reason}", f"capi-rollout export && {apply}"
         )
     elif proof.state is Liveness.LIVE:
-        yield good(f"{_name(cluster)}: live, the policy rejected a dry-run probe")
+        yield good(f"{_name(cluster)}: {state}, the policy rejected a dry-run probe")
     elif proof.state is Liveness.UNVERIFIED:
         check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
         yield unknown(f"{_name(cluster)} could not be probed: {proof.reason}", check)
@@ -104,6 +107,13 @@ def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"capi-rollout export && {apply}")
     else:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", _install_permit(facts, cluster))
+
+
+def _known_gap(facts: Facts, cluster: Cluster) -> Gap | None:
+    try:
+        return control_plane_gap(facts, cluster, applied=True)
+    except KubeError:
+        return None  # `gate-provider` reports that
 
 
 def _permit(facts: Facts, cluster: Cluster) -> Object | None:

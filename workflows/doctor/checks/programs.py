@@ -1,20 +1,17 @@
 """Checks of controller versions and feature gates, based on the Deployments that run their images."""
 
-import re
 from collections.abc import Iterator
 
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
-from guards.kube.fields import describe, text, whole
+from guards.kube.fields import describe, whole
 from guards.kube.ports import Object
-from workflows.doctor.controllers import container_of
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import DEPLOYMENT, EVENT_SOURCE, EVERYWHERE
 from workflows.doctor.rows import Row, bad, good, too_old, unknown
+from workflows.holding.deployments import Version, container_of, dotted, version_of
 from workflows.live.feature_gates import IN_PLACE, UNDRAINED, enables
 from workflows.site.storage import entries_of
-
-Version = tuple[int, int, int]
 
 CAPI = "cluster-api-controller"
 ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))
@@ -97,10 +94,6 @@ def _upgrade(image: str, version: Version) -> str:
     return f"Upgrade Cluster API from {dotted(version)} to {target}, with the clusterctl of that release: {command}"
 
 
-def dotted(version: tuple[int, ...]) -> str:
-    return ".".join(map(str, version))
-
-
 def _will_do(version: Version, least: tuple[Version, ...]) -> bool:
     """Return whether a version is supported.
 
@@ -112,9 +105,3 @@ def _will_do(version: Version, least: tuple[Version, ...]) -> bool:
 
 def running(facts: Facts, image: str) -> list[Object]:
     return [each for each in facts.all(DEPLOYMENT, EVERYWHERE) if container_of(each, image)]
-
-
-def version_of(deployment: Object, image: str) -> Version | None:
-    named = text(container_of(deployment, image) or {}, "image")
-    found = re.search(r":v?(\d+)\.(\d+)\.(\d+)", named)
-    return (int(found[1]), int(found[2]), int(found[3])) if found else None

@@ -13,11 +13,11 @@ from guards.shared.naming import permit_name
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.checks.programs import CAPI, running
-from workflows.doctor.checks.providers import EXPORT, account_of
-from workflows.doctor.controllers import option
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
 from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.holding.deployments import account_of, option
+from workflows.holding.gaps import EXPORT
 from workflows.live.mode import Liveness
 from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.protection import BUDGET_LABEL, CORE_ACCOUNT, EXEMPT_ANNOTATION

@@ -1,7 +1,5 @@
 """Checks that each cluster's control-plane provider is the configured one and can be gated."""
 
-import json
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -13,19 +11,21 @@ from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, Del
 from guards.kube.capi.control_planes.served import first_served
 from guards.kube.capi.control_planes.talos import Talos
 from guards.kube.errors import NotServed
-from guards.kube.fields import annotation, describe, label, text
+from guards.kube.fields import label, text
 from guards.kube.ports import Object
-from guards.shared.naming import CLUSTER_LABEL, CONTROL_PLANE_LABEL, policy_name
+from guards.parameters import Scope
+from guards.shared.naming import CLUSTER_LABEL, policy_name
 from guards.talos.versions import minor
 from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.checks.programs import dotted, running, version_of
-from workflows.doctor.controllers import container_of, option
+from workflows.doctor.checks.programs import running
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import DEPLOYMENT, EVERYWHERE, POLICY, SERVICE_ACCOUNT
-from workflows.doctor.rows import Mark, Row, bad, good, too_old, unknown
+from workflows.doctor.rows import Mark, Row, bad, good, unknown
+from workflows.holding.deployments import Controller, container_of, controller_of, dotted, provider_deployments
+from workflows.holding.gaps import EXPORT, Evidence, Gap, Subject, annotations_of, gap_of
+from workflows.holding.policy import Policy, read_policy
 from workflows.site import Cluster
 
-EXPORT = "in rollout.yaml, then capi-rollout export"
 _DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 
@@ -101,25 +101,47 @@ def _talosctl(facts: Facts, tag: str) -> Row:
     return unknown(f"{seen}, and may refuse a patch that talosctl accepts", fix) if own > provider else good(seen)
 
 
+def control_plane_gap(facts: Facts, cluster: Cluster, *, applied: bool) -> Gap | None:
+    """Return why the applied policy, or the one to be exported, cannot hold the control plane. Raises KubeError."""
+    site, adapter = facts.site, live_adapter(facts, cluster)
+    item = facts.get(CLUSTER, cluster.namespace, cluster.name)
+    kind, name = (text(item or {}, "spec", "controlPlaneRef", key) for key in ("kind", "name"))
+    pool = Subject(kind or "its control plane", name, Scope.CONTROL_PLANE, (adapter.provider,) if adapter else ())
+    evidence = Evidence(configured=(site.provider_of(cluster),), exempt=cluster.exempt.keys)
+    if item is None:
+        return gap_of(pool, replace(evidence, inactive="the Cluster does not exist"))
+    if (gap := gap_of(pool, evidence)) or adapter is None:  # the rest may be unreadable
+        return gap
+    machines = [m for m in facts.all(MACHINE, cluster.namespace) if label(m, CLUSTER_LABEL) == cluster.name]
+    evidence = replace(evidence, annotations=annotations_of(machines), controllers=_running(facts, cluster, adapter))
+    if (account := site.service_account_of(cluster)) and isinstance(adapter.gate, DeleteGate):
+        is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, *account.split("/")) is None
+        evidence = replace(
+            evidence, policy=Policy(account=account, hook=adapter.gate.hook), is_account_missing=is_missing
+        )
+    if applied and (policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))):
+        return gap_of(pool, evidence) or gap_of(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
+    return gap_of(pool, evidence)
+
+
 def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    where, adapter = f"{cluster.namespace}/{cluster.name}", live_adapter(facts, cluster)
-    configured = facts.site.provider_of(cluster)
+    where, adapter = f"{cluster.namespace}/{cluster.name}", facts.site.adapter_of(cluster)
     if cluster.exempt.control_plane:
         yield good(f"{where}: not needed, its control plane is exempt")
-        return
-    if (live := adapter.provider if adapter else registry.OTHER) != configured:
-        fix = f"set controlPlaneProvider: {live} {EXPORT}"
-        yield bad(f"{where}: the gate is exported for {configured}, and does not hold its provider {live}", fix)
-        return
-    if adapter is None:
-        yield unknown(f"{where}: its control plane is not supported and is not gated; only its workers are")
-        return
-    machines = [m for m in facts.all(MACHINE, cluster.namespace) if label(m, CLUSTER_LABEL) == cluster.name]
-    found = controllers(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace)
-    rows = list(provider_rows(adapter, machines, found))
-    if account := facts.site.service_account_of(cluster):
-        rows += _account(facts, cluster, account, found)
-    yield from (replace(row, seen=f"{where}: {row.seen}") for row in rows)
+    elif gap := control_plane_gap(facts, cluster, applied=True):
+        yield Row(Mark.BAD if gap.is_fault else Mark.UNKNOWN, f"{where}: {gap}", gap.fix, gap.upgrade)
+    elif adapter:
+        rows = [*controller_rows(adapter, _running(facts, cluster, adapter)), *_applied_account(facts, cluster)]
+        yield from (replace(row, seen=f"{where}: {row.seen}") for row in rows)
+
+
+def _applied_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    account, policy = (
+        facts.site.service_account_of(cluster),
+        facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)),
+    )
+    if account and policy and read_policy(policy, cluster.name).account != account:
+        yield bad(f"the applied policy does not hold ServiceAccount {account}", f"capi-rollout export && {GRANT}")
 
 
 def of_watched_clusters(facts: Facts) -> Iterator[Row]:
@@ -127,87 +149,27 @@ def of_watched_clusters(facts: Facts) -> Iterator[Row]:
     for cluster in facts.site.clusters:
         adapter = facts.site.adapter_of(cluster)
         if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):
-            for deployment in controllers(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace):
-                if (row := _release(adapter, adapter.gate, deployment)).upgrade:
-                    yield replace(row, mark=Mark.UNKNOWN, seen=f"{cluster.namespace}/{cluster.name}: {row.seen}")
+            pool = Subject(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
+            gap = gap_of(pool, Evidence(controllers=_running(facts, cluster, adapter)))
+            if gap and gap.upgrade:
+                yield Row(Mark.UNKNOWN, f"{cluster.namespace}/{cluster.name}: {pool} {gap.cause}", gap.fix, gap.upgrade)
 
 
-def controllers(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
-    """Return the Deployments of the provider that reconcile this namespace."""
-    found = (each for each in deployments if container_of(each, adapter.image))
-    return [each for each in found if option(each, "namespace", image=adapter.image) in ("", namespace)]
+def _running(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
+    deployments = provider_deployments(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace)
+    return tuple(controller_of(deployment, adapter) for deployment in deployments)
 
 
-def account_of(deployment: Object) -> str:
-    """Return the ServiceAccount of the Deployment's pods as NAMESPACE/NAME."""
-    name = text(deployment, "spec", "template", "spec", "serviceAccountName") or "default"
-    return f"{text(deployment, 'metadata', 'namespace')}/{name}"
-
-
-def provider_rows(adapter: Adapter, machines: list[Object], found: list[Object]) -> Iterator[Row]:
-    """Check whether the admission gate can block this control-plane provider from removing Machines.
-
-    `found` are the provider's controller Deployments.
-    """
-    if adapter.gate is None:
-        yield bad(f"the provider {adapter.provider} cannot be gated")
-    elif isinstance(adapter.gate, DeleteGate):
-        yield from _hooks(adapter.gate, machines)
-    elif any(annotation(machine, hook) is not None for hook in _hooks_of_kind(adapter) for machine in machines):
-        yield bad("its provider deletes a Machine before it sets etcd-leaving and cannot be gated")
-    else:
-        yield from (_release(adapter, adapter.gate, each) for each in found)
-    if adapter.gate and not found:
+def controller_rows(adapter: Adapter, running: tuple[Controller, ...]) -> Iterator[Row]:
+    """For a provider without a gap, yield what shows that the gate holds it, or what is missing to show that."""
+    if not running:
         yield unknown(f"no Deployment runs {adapter.image}; it may not be gated")
-
-
-def _hooks_of_kind(adapter: Adapter) -> list[str]:
-    return [each.gate.hook for each in registry.of_kind(adapter.kind.name) if isinstance(each.gate, DeleteGate)]
-
-
-def _hooks(gate: DeleteGate, machines: list[Object]) -> Iterator[Row]:
-    for machine in machines:
-        living = label(machine, CONTROL_PLANE_LABEL) is not None and not text(machine, "metadata", "deletionTimestamp")
-        if living and annotation(machine, gate.hook) is None:
-            yield bad(f"{describe(machine)} lacks the annotation {gate.hook}, so the gate does not hold its deletion")
-
-
-def _release(adapter: Adapter, gate: AnnotationGate, deployment: Object) -> Row:
-    version, (first, unknown_from) = version_of(deployment, adapter.image), gate.releases
-    if version is None:
-        return unknown(f"the image of {describe(deployment)} has no version; it may not be gated")
-    seen = f"{adapter.kind} provider {'.'.join(map(str, version))}"
-    if version < first:
-        command = f"clusterctl upgrade apply --control-plane talos:v{dotted(first)}"
-        upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(first)}: {command}"
-        cause = f"{seen} removes the etcd member before any API write and cannot be gated; {dotted(first)} can"
-        return too_old(cause, upgrade)
-    if version >= unknown_from:
-        return bad(f"{seen} is not known to set etcd-leaving first, so the gate cannot be relied on")
-    return good(seen)
-
-
-def _account(facts: Facts, cluster: Cluster, account: str, found: list[Object]) -> Iterator[Row]:
-    """Check that the control-plane provider runs as the ServiceAccount whose Machine deletions the admission policy
-    restricts.
-
-    If it runs as any other, the gate appears active but blocks nothing.
-    """
-    namespace, _, name = account.partition("/")
-    policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
-    users = re.findall(r"system:serviceaccount:([\w-]+):([\w.-]+)", json.dumps((policy or {}).get("spec")))
-    if policy and (namespace, name) not in users:
-        fix = f"capi-rollout export && {GRANT}"
-        yield bad(f"the applied policy does not hold ServiceAccount {account}", fix)
-    if not found and facts.get(SERVICE_ACCOUNT, namespace, name) is None:
-        fix = f"set controlPlaneServiceAccount {EXPORT}"
-        yield bad(f"ServiceAccount {account} does not exist, so the gate does not hold the provider", fix)
-    adapter = facts.site.adapter_of(cluster)
-    for each in found:
-        if adapter and option(each, "kubeconfig", image=adapter.image):
-            yield unknown(f"{describe(each)} authenticates with --kubeconfig, perhaps not as {account}")
-        elif account_of(each) != account:
-            fix = f"set controlPlaneServiceAccount: {account_of(each)} {EXPORT}"
-            yield bad(f"{describe(each)} runs as {account_of(each)}, but the gate holds {account}", fix)
+    for controller in running:
+        if isinstance(adapter.gate, DeleteGate) and controller.account:
+            yield good(f"{controller.name} runs as {controller.account}")
+        elif isinstance(adapter.gate, DeleteGate):
+            yield unknown(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
+        elif controller.version:
+            yield good(f"{adapter.kind} provider {dotted(controller.version)}")
         else:
-            yield good(f"{describe(each)} runs as {account}")
+            yield unknown(f"the image of {controller.name} has no version; it may not be gated")

@@ -8,15 +8,14 @@ from collections.abc import Iterator
 from guards.core.rollout.rules.strategy import in_parallel
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.shared import sentences
-from guards.shared.naming import permit_name
-from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.effect import Effect
 from workflows.verify.edits.values import Path
 from workflows.verify.findings import Finding, finding
-from workflows.verify.objects import Object, same_namespace
+from workflows.verify.objects import Object
 from workflows.verify.rules.changes import both, diff
 from workflows.verify.rules.class_changes import Seen, rolling
 from workflows.verify.rules.exempt import is_exempt
+from workflows.verify.rules.gate import gated
 from workflows.verify.rules.references import cluster_of
 from workflows.verify.tree import Pair, Tree
 from workflows.yamls.located import Place
@@ -51,24 +50,6 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
                 text = f"{text}; to do so, {_OWN_CLASS if cluster in with_class else _OWN_LINE}"
             for item, place in found:
                 yield finding("parallel-deployments", item, place, text, next=diff(since, place))
-
-
-def gated(tree: Tree, applier: Applier, item: Object) -> bool:
-    """Return whether the repository applies the gate (an admission policy binding with `Deny`) for the object's
-    cluster.
-    """
-    cluster = item.name if item.is_a(CLUSTER) else cluster_of(item)
-    return any(
-        owner.realm == applier.realm
-        and same_namespace(binding.root.text("spec", "paramRef", "namespace"), item.namespace or applier.namespace)
-        for owner, binding in tree.around(applier, permit_of).get(permit_name(cluster), [])
-    )
-
-
-def permit_of(item: Object) -> str:
-    """Return the name of the parameter of an admission policy binding that denies. Empty for any other object."""
-    denies = any(action.value == "Deny" for action in item.root.items("spec", "validationActions"))
-    return item.root.text("spec", "paramRef", "name") if denies else ""
 
 
 def rolls(pair: Pair) -> list[Path]:

@@ -18,7 +18,7 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level, finding, warning
 from workflows.verify.objects import AUTOSCALER, Object
 from workflows.verify.rules.exempt import is_exempt
-from workflows.verify.rules.parallel import gated
+from workflows.verify.rules.gate import gated
 from workflows.verify.rules.topology import control_plane, deployments
 from workflows.verify.tree import Tree
 

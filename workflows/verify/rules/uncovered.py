@@ -1,21 +1,20 @@
 """Detect a misspelt cluster name or namespace in the config file, which leaves the real cluster without a gate."""
 
-import os
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from guards.core.wording import few
 from guards.kube.access import CLUSTER
 from workflows.verify.appliers.model import Applier
+from workflows.verify.configs import entries_in
 from workflows.verify.files import Without
 from workflows.verify.findings import Finding, Level, edit, finding, warning
-from workflows.verify.generated import CONFIG_FILE, export_of, is_generated
+from workflows.verify.generated import export_of, is_generated
 from workflows.verify.inputs import content_of, inputs_of, is_incomplete
 from workflows.verify.objects import same_namespace
 from workflows.verify.rules.appliers import OTHERS
 from workflows.verify.rules.pairs import cluster_name
 from workflows.verify.tree import PLACEHOLDER, Tree
-from workflows.yamls.located import Node
 
 
 class Named(NamedTuple):
@@ -31,7 +30,7 @@ class Named(NamedTuple):
 
 def misnamed(tree: Tree) -> Iterator[Finding]:
     """Yield a finding for each entry whose cluster the tree lacks, if the tree applies a cluster that has no entry."""
-    entries = dict(_entries(tree))
+    entries = {Named(entry.namespace, entry.name): entry.node for entry in entries_in(tree.documents)}
     if not entries:
         return
     there = dict(sorted(_clusters(tree)))  # an applied one sorts last
@@ -50,14 +49,6 @@ def misnamed(tree: Tree) -> Iterator[Finding]:
         text += ", unless it comes from a source that is not read" if is_unsure else ""
         export = f"{edit(place)} && {export_of(place.path)}"
         yield (warning if is_unsure else finding)("cluster-name", f"Cluster {wanted}", place, text, next=export)
-
-
-def _entries(tree: Tree) -> Iterator[tuple[Named, Node]]:
-    """Read the config files as plain YAML. Loading one would execute its hook files."""
-    for document in tree.documents:
-        if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
-            for entry in (each for each in document.items("clusters") if each.text("name")):
-                yield Named(entry.text("namespace") or "default", entry.text("name")), entry
 
 
 def _clusters(tree: Tree) -> Iterator[tuple[Named, bool]]:

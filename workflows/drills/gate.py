@@ -1,0 +1,23 @@
+"""The rows of a drill that need the operator's credentials: its pods can neither probe the policy nor read it."""
+
+from collections.abc import Iterator
+
+from guards.core.gate.commands import DOCTOR
+from guards.core.gate.machines.accounting import gate_of
+from guards.drill.rows import DrillRow
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
+from workflows.live.reader import reader
+from workflows.terminal.target import Target
+
+
+def gate_rows(client: Client, where: Target) -> Iterator[DrillRow]:
+    try:
+        situation = reader(client, where).poll()
+    except KubeError as error:
+        yield DrillRow("gate", "unknown", f"not checked: {error}", DOCTOR)
+        return
+    if why := gate_of(situation.poll.snapshot).missing:
+        yield DrillRow("gate", "bad", f"the gate is not live: {why}", DOCTOR)
+    for gap in situation.faults:
+        yield DrillRow("gate", "bad", f"{gap}; {gap.fix}", DOCTOR)

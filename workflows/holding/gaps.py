@@ -1,0 +1,159 @@
+"""The reasons for which the admission policy lets a pool's machines go without a permit.
+
+A probe proves only that the policy is in effect. Whether it matches a controller's requests is decided here.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from guards.core.wording import few
+from guards.kube.access import MACHINE_DEPLOYMENT
+from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
+from guards.kube.fields import label, mapping, text
+from guards.kube.ports import Object
+from guards.parameters import Role, Scope
+from guards.shared.canary import pool_key
+from guards.shared.naming import CONTROL_PLANE_LABEL
+from workflows.holding.deployments import Controller, dotted
+from workflows.holding.policy import Policy
+
+EXPORT = "in rollout.yaml, then capi-rollout export"
+EXPORT_AGAIN = "run capi-rollout export, and apply gate-policy.yaml"
+UPGRADE = "follow docs/migrating.md#upgrade-the-controllers"
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """A pool of any kind."""
+
+    kind: str
+    name: str
+    scope: Role
+    providers: tuple[str, ...] = ()
+    """The providers that may run this control plane. A manifest can fit several, and an unsupported kind has none."""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}".strip()
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """What a cluster or a tree shows of one Cluster's gate. A default means that it shows nothing."""
+
+    inactive: str = ""
+    """Why the policy is not in effect."""
+    configured: tuple[str, ...] = ()
+    """The `controlPlaneProvider` of the config file and of the WorkflowTemplate."""
+    exempt: tuple[str, ...] | None = None
+    policy: Policy | None = None
+    controllers: tuple[Controller, ...] = ()
+    is_account_missing: bool = False
+    """Whether the ServiceAccount that the policy names is known not to exist."""
+    annotations: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The keys of the annotations of each control-plane Machine that is not being deleted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    pool: Subject
+    cause: str
+    fix: str = ""
+    """Empty if the pool is meant to go without permits."""
+    upgrade: str = ""
+    """If the provider is too old: to which release to upgrade it, and how."""
+
+    @property
+    def is_fault(self) -> bool:
+        """Whether the gap contradicts the configuration."""
+        return bool(self.fix)
+
+    def __str__(self) -> str:
+        return f"the gate does not hold {self.pool}: {self.cause}"
+
+
+def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
+    """Return why the gate cannot hold the pool, or None if nothing shows that."""
+    key, policy = pool_key(pool.scope, pool.name), evidence.policy
+    if pool.scope is Scope.WORKERS and pool.kind != MACHINE_DEPLOYMENT.name:
+        return Gap(pool, "only the workers of a MachineDeployment need permits")
+    if key in (evidence.exempt or ()):
+        return Gap(pool, "it is exempt")
+    if evidence.inactive:
+        return Gap(pool, evidence.inactive, "restore the gate, or set enforce: false for this cluster")
+    if policy and not policy.selects_cluster:
+        return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN)
+    if policy and key in policy.exempt:
+        return Gap(pool, "the admission policy exempts it", "" if evidence.exempt is None else EXPORT_AGAIN)
+    return next(_of_control_plane(pool, evidence), None) if pool.scope is Scope.CONTROL_PLANE else None
+
+
+def _of_control_plane(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
+    possible = pool.providers or (registry.OTHER,)
+    for provider in evidence.configured:
+        if provider not in possible:
+            cause = f"its provider is {' or '.join(possible)}, but controlPlaneProvider is {provider}"
+            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(possible)} {EXPORT}")
+    if not pool.providers:
+        yield Gap(pool, "its kind is not supported")
+    adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or possible))
+    gaps = [next(_of_provider(pool, adapter, evidence), None) for adapter in adapters]
+    if all(gaps):  # otherwise it may be run by a provider that the gate holds
+        yield from filter(None, gaps)
+
+
+def _of_provider(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterator[Gap]:
+    hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
+    if adapter.gate is None:
+        yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {EXPORT}")
+    elif evidence.policy and evidence.policy.hook != hook:
+        fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {EXPORT}"
+        yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
+    elif isinstance(adapter.gate, DeleteGate):
+        yield from _at_delete(pool, hook, evidence)
+    else:
+        yield from _at_annotation(pool, adapter.gate, evidence)
+
+
+def _at_delete(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
+    """The policy matches a DELETE only by one ServiceAccount, and only of a Machine that has the provider's hook."""
+    if bare := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
+        fix = "run a release of the provider that sets it (docs/providers.md)"
+        yield Gap(pool, f"the annotation {hook} is missing on {few(bare)}", fix)
+    if evidence.policy is None:
+        return
+    account = evidence.policy.account
+    for controller in evidence.controllers:
+        if controller.account not in ("", account):
+            cause = f"{controller.name} runs as {controller.account}, but the policy matches only {account}"
+            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.account} {EXPORT}")
+    if evidence.is_account_missing and not evidence.controllers:
+        cause = f"the policy matches only ServiceAccount {account}, which does not exist"
+        yield Gap(pool, cause, f"set controlPlaneServiceAccount {EXPORT}")
+
+
+def _at_annotation(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
+    """The policy matches `etcd-leaving`, which only some releases write before they act."""
+    keys = frozenset[str]().union(*evidence.annotations.values())
+    supported = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
+    for fork in registry.of_kind(pool.kind):
+        if isinstance(fork.gate, DeleteGate) and fork.gate.hook in keys:
+            yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", supported)
+    first, unknown_from = gate.releases
+    for version in (controller.version for controller in evidence.controllers if controller.version):
+        if version < first:
+            command = f"clusterctl upgrade apply --control-plane talos:v{dotted(first)}"
+            upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(first)}: {command}"
+            cause = f"provider {dotted(version)} removes the etcd member before any API write and cannot be gated"
+            yield Gap(pool, f"{cause}; {dotted(first)} can", UPGRADE, upgrade)
+        elif version >= unknown_from:
+            yield Gap(pool, f"provider {dotted(version)} is not known to set etcd-leaving first", supported)
+
+
+def annotations_of(machines: Iterable[Object]) -> dict[str, frozenset[str]]:
+    """Return `Evidence.annotations` for the Machines of one Cluster."""
+    annotations = {}
+    for machine in machines:
+        if label(machine, CONTROL_PLANE_LABEL) is not None and not text(machine, "metadata", "deletionTimestamp"):
+            annotations[text(machine, "metadata", "name")] = frozenset(mapping(machine, "metadata", "annotations"))
+    return annotations

@@ -1,0 +1,41 @@
+"""Read back what an exported admission policy holds in one cluster. The patterns fit the policy of every release."""
+
+import re
+from dataclasses import dataclass
+
+from guards.kube.access import Kind
+from guards.kube.fields import items, text, texts
+from guards.kube.ports import Object
+from guards.shared.naming import CLUSTER_LABEL
+
+POLICY = Kind("ValidatingAdmissionPolicy", "admissionregistration.k8s.io", "validatingadmissionpolicies", ("v1",))
+_GATED_DELETE = re.compile(
+    r"\((?:true|(?P<negated>!\()?variables\.cluster in \[(?P<clusters>[^]]*)\]\)?)"
+    r"\s*&& request\.userInfo\.username == 'system:serviceaccount:(?P<account>[^']+)'"
+    r"\s*&& '(?P<hook>[^']+)' in"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    selects_cluster: bool = True
+    account: str = ""
+    """The ServiceAccount whose DELETE of a Machine is held, as NAMESPACE/NAME. Empty if no DELETE is held."""
+    hook: str = ""
+    """The annotation that such a Machine must have."""
+    exempt: tuple[str, ...] = ()
+
+
+def read_policy(policy: Object, cluster: str) -> Policy:
+    """Raises Malformed."""
+    selects_cluster = True
+    for selector in items(policy, "spec", "matchConstraints", "objectSelector", "matchExpressions"):
+        if text(selector, "key") == CLUSTER_LABEL:
+            selects_cluster = cluster in texts(selector, "values")
+    expressions = "\n".join(text(variable, "expression") for variable in items(policy, "spec", "variables"))
+    exempt = tuple(re.findall(rf"'{re.escape(cluster)}/(control-plane|workers/[^']+)'", expressions))
+    for clause in _GATED_DELETE.finditer(expressions):
+        is_listed = clause["clusters"] is None or f"'{cluster}'" in clause["clusters"]
+        if is_listed != bool(clause["negated"]):
+            return Policy(selects_cluster, clause["account"].replace(":", "/"), clause["hook"], exempt)
+    return Policy(selects_cluster, exempt=exempt)

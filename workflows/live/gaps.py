@@ -1,0 +1,112 @@
+"""Find the pools of a live Cluster that its gate cannot hold. That needs objects that a run's pods cannot read."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from guards.core.model import Snapshot
+from guards.kube.access import CAPI, MACHINE, MACHINE_DEPLOYMENT
+from guards.kube.capi.control_planes import registry
+from guards.kube.errors import KubeError, NotFound, NotServed
+from guards.kube.fields import text
+from guards.kube.ports import ManagementCluster
+from guards.parameters import Parameters, Scope
+from guards.shared.naming import CLUSTER_LABEL, policy_name
+from workflows.holding.deployments import SERVICE_ACCOUNT, controller_of, provider_deployments
+from workflows.holding.gaps import Evidence, Gap, Subject, annotations_of, gap_of
+from workflows.holding.policy import POLICY, read_policy
+from workflows.live.feature_gates import DEPLOYMENT
+from workflows.live.gate import exempt_deployments
+
+MACHINE_POOL = "MachinePool"
+EVIDENCE_LASTS = timedelta(minutes=5)
+"""How long `watch` keeps evidence that shows no fault."""
+
+
+@dataclass
+class GapReader:
+    cluster: ManagementCluster
+    parameters: Parameters
+    unread: tuple[str, ...] = ()
+    """The evidence that could not be read."""
+    _evidence: Evidence | None = None
+    _machine_pools: tuple[str, ...] = ()
+    _read_at: datetime | None = None
+
+    def gaps(self, snapshot: Snapshot) -> tuple[Gap, ...]:
+        """Return the gaps of a policy that is in effect."""
+        if not (self._evidence and self._read_at and snapshot.taken_at - self._read_at < EVIDENCE_LASTS):
+            self._evidence, self._read_at = self._read(snapshot), snapshot.taken_at
+        refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
+        gaps = []
+        for pool in self._subjects(snapshot):
+            if gap := gap_of(pool, self._evidence):
+                gaps.append(gap)
+            elif refusal := refusals.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
+                gaps.append(Gap(pool, refusal, "see docs/providers.md"))
+        if any(gap.is_fault for gap in gaps):
+            self._read_at = None
+        return tuple(gaps)
+
+    def _subjects(self, snapshot: Snapshot) -> Iterator[Subject]:
+        reference = snapshot.cluster.control_plane_ref
+        if reference and not snapshot.pools_of(Scope.CONTROL_PLANE):
+            providers = dict.fromkeys(adapter.provider for adapter in registry.of_kind(reference.kind))
+            yield Subject(reference.kind, reference.name, Scope.CONTROL_PLANE, tuple(providers))
+        for pool in snapshot.pools:
+            yield Subject(pool.kind, pool.name, pool.scope, (pool.provider,) if pool.provider else ())
+        for name in exempt_deployments(self.parameters):
+            yield Subject(MACHINE_DEPLOYMENT.name, name, Scope.WORKERS)
+        for name in self._machine_pools:
+            yield Subject(MACHINE_POOL, name, Scope.WORKERS)
+
+    def _read(self, snapshot: Snapshot) -> Evidence:
+        name, namespace = snapshot.cluster.name, snapshot.cluster.namespace
+        provider, labels = self.parameters.control_plane_provider, f"{CLUSTER_LABEL}={name}"
+        evidence, self.unread = Evidence(configured=(provider,), exempt=self.parameters.exempt), ()
+        with self._reading("the admission policy"):
+            policy = self.cluster.get(POLICY, "", policy_name(namespace))
+            evidence = replace(evidence, policy=read_policy(policy, name))
+        with self._reading("MachinePools"):
+            kind = self.cluster.discovered(CAPI, MACHINE_POOL)
+            pools = self.cluster.list(kind, namespace, labels, lambda pool: text(pool, "metadata", "name"))
+            self._machine_pools = tuple(pools)
+        if (adapter := registry.of_provider(provider)) is None:
+            return evidence
+        with self._reading("Machines"):
+            machines = self.cluster.list(MACHINE, namespace, labels, dict)
+            evidence = replace(evidence, annotations=annotations_of(machines))
+        with self._reading("the provider's Deployment"):
+            deployments = provider_deployments(adapter, self.cluster.list(DEPLOYMENT, "", "", dict), namespace)
+            evidence = replace(evidence, controllers=tuple(controller_of(item, adapter) for item in deployments))
+        if evidence.policy and evidence.policy.account and not evidence.controllers:
+            with self._reading("the provider's ServiceAccount"):
+                evidence = replace(evidence, is_account_missing=self._lacks(evidence.policy.account))
+        return evidence
+
+    def _lacks(self, account: str) -> bool:
+        namespace, _, name = account.partition("/")
+        try:
+            self.cluster.get(SERVICE_ACCOUNT, namespace, name)
+        except NotFound:
+            return True
+        return False
+
+    @contextmanager
+    def _reading(self, what: str) -> Iterator[None]:
+        try:
+            yield
+        except (NotFound, NotServed):
+            pass  # MachinePools are optional, and the probe reports a missing policy
+        except KubeError:  # `brake` and `gate open` must work without it
+            self.unread += (what,)
+
+
+def with_gaps(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
+    """Mark the pools that escape the gate, so that no rule counts on their being held, and the brake covers them."""
+    causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
+    if not causes:
+        return snapshot
+    pools = (replace(pool, ungated=causes.get((pool.kind, pool.name), "")) for pool in snapshot.pools)
+    return replace(snapshot, pools=tuple(pools))

@@ -1,0 +1,38 @@
+"""Read the config files of a tree as plain YAML. Loading one would execute its hook files."""
+
+import os
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from workflows.verify.generated import CONFIG_FILE
+from workflows.yamls.located import Node
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One item of `clusters`."""
+
+    file: Node
+    node: Node
+
+    @property
+    def name(self) -> str:
+        return self.node.text("name")
+
+    @property
+    def namespace(self) -> str:
+        return self.node.text("namespace") or "default"
+
+    def setting(self, *path: str) -> Node | None:
+        """Return the cluster's value of a key, or else the top-level one."""
+        return self.node.at(*path) or self.file.at(*path)
+
+    def enables(self, *path: str) -> bool:
+        setting = self.setting(*path)
+        return setting is not None and bool(setting.value)
+
+
+def entries_in(documents: Iterable[Node]) -> Iterator[Entry]:
+    for document in documents:
+        if os.path.basename(document.place.path) == CONFIG_FILE and not document.at("kind"):
+            yield from (Entry(document, node) for node in document.items("clusters") if node.text("name"))

@@ -1,0 +1,167 @@
+"""Collect what a tree shows of each cluster's gate, and report the pools that it is meant to hold and cannot."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+
+from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
+from guards.kube.capi.control_planes import registry
+from guards.kube.errors import Malformed
+from guards.parameters import Scope
+from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name, policy_name
+from workflows.holding.deployments import Controller, controller_of, provider_deployments, version_in
+from workflows.holding.gaps import Evidence, Gap, Subject, gap_of
+from workflows.holding.policy import POLICY, read_policy
+from workflows.verify.appliers.model import Applier
+from workflows.verify.configs import Entry
+from workflows.verify.findings import Finding, edit, finding
+from workflows.verify.generated import export_of
+from workflows.verify.objects import Object, same_namespace
+from workflows.verify.rules import topology
+from workflows.verify.rules.exempt import run_values
+from workflows.verify.rules.pairs import cluster_name
+from workflows.verify.rules.references import referred, templates_of
+from workflows.verify.tree import PLACEHOLDER, Tree, name_of
+
+
+def ungated(tree: Tree) -> Iterator[Finding]:
+    for applier, item in tree.judged:
+        for gap in gaps_in(tree, applier, item):
+            if gap.is_fault:
+                entry = _entry(tree, applier, item)
+                command = f"{edit(entry.node.place)} && {export_of(entry.node.place.path)}" if entry else ""
+                subject = gap.pool if item.is_a(CLUSTER) else "it"
+                text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
+                yield finding("gate", item, item.place("kind"), text, next=command)
+
+
+def gated(tree: Tree, applier: Applier, item: Object) -> bool:
+    """Return whether the tree applies a gate for a Cluster or a pool, and nothing in it defeats that gate."""
+    return bool(_binding(tree, applier, item)) and not any(gap.is_fault for gap in gaps_in(tree, applier, item))
+
+
+def gaps_in(tree: Tree, applier: Applier, item: Object) -> Iterator[Gap]:
+    """Yield the gaps of the pools that a manifest defines. A cluster in watch mode has none."""
+    pools = list(_subjects(tree, applier, item))
+    if not pools or (evidence := _evidence(tree, applier, item)) is None:
+        return
+    if item.is_a(CLUSTER) and evidence.exempt:  # the topology controller appends a random suffix to a pool's name
+        evidence = replace(evidence, exempt=(*evidence.exempt, *(key.rpartition("-")[0] for key in evidence.exempt)))
+    for pool in pools:
+        running = tuple(_controllers(tree, applier, item, pool))
+        if gap := gap_of(pool, replace(evidence, controllers=running)):
+            yield gap
+
+
+def _subjects(tree: Tree, applier: Applier, item: Object) -> Iterator[Subject]:
+    if item.is_control_plane:
+        yield _control_plane(item.kind, item.name, item.version)
+    elif item.is_machine_kind:
+        yield Subject(item.kind, item.name, Scope.WORKERS)
+    elif item.is_a(CLUSTER):
+        yield from _control_plane_without_manifest(tree, applier, item)
+        for kind, key in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
+            for pool in item.root.items(*topology.TOPOLOGY, "workers", key):
+                yield Subject(kind, f"{item.name}-{pool.text('name')}", Scope.WORKERS)
+
+
+def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Subject]:
+    cluster_class = topology.class_of(tree, applier, cluster)
+    if cluster_class and (reference := templates_of(cluster_class).get(("", "controlPlane"))):
+        template = topology.there(tree, applier, reference)
+        kind, version = reference.kind.removesuffix("Template"), template.version if template else ""
+        yield _control_plane(kind, f"{cluster.name}-control-plane", version)
+        return
+    kind, name, version = (cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name", "apiVersion"))
+    has_manifest = any(other.is_control_plane for _, other in referred(tree, applier, cluster))
+    if kind and PLACEHOLDER not in kind and not has_manifest:
+        yield _control_plane(kind, name, version.rpartition("/")[2])
+
+
+def _control_plane(kind: str, name: str, version: str) -> Subject:
+    """A provider also serves the older versions of its kind, so only a newer version rules one out."""
+    providers: list[str] = []
+    for adapter in registry.of_kind(kind):
+        providers.insert(0, adapter.provider)
+        if adapter.version == version:
+            break
+    return Subject(kind, name, Scope.CONTROL_PLANE, tuple(dict.fromkeys(providers)))
+
+
+def _evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
+    binding, entry = _binding(tree, applier, item), _entry(tree, applier, item)
+    evidence = Evidence()
+    if entry:
+        provider = entry.setting("controlPlaneProvider")
+        evidence = Evidence(configured=(provider.text() if provider else registry.DEFAULT,))
+    if binding is None:  # the gate may be applied from elsewhere
+        return evidence if entry and not entry.enables("exempt", "controlPlane") else None
+    cluster, namespace = cluster_name(tree, (applier, item)), binding.root.text("spec", "paramRef", "namespace")
+    if values := run_values(tree, applier, namespace, cluster):
+        configured = (*evidence.configured, values.get("controlPlaneProvider", registry.DEFAULT))
+        evidence = Evidence(configured=configured, exempt=tuple(filter(None, values.get("exempt", "").split(","))))
+    for policy in _named(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
+        with suppress(Malformed):
+            evidence = replace(evidence, policy=read_policy(policy.plain, cluster))
+    return replace(evidence, inactive=why_inactive(tree, applier, binding))
+
+
+def why_inactive(tree: Tree, applier: Applier, binding: Object) -> str:
+    """Return why a binding of the gate rejects nothing, or "" if it is in effect."""
+    policy, namespace = binding.root.text("spec", "policyName"), binding.root.text("spec", "paramRef", "namespace")
+    if not any(action.value == "Deny" for action in binding.root.items("spec", "validationActions")):
+        return f"{binding} lacks the action Deny"
+    if not _named(tree, applier, POLICY.name, policy):
+        return f"{POLICY.name} {policy} is not applied"
+    if any(item.label(GATE_LABEL) == GATE_DISABLED for item in _named(tree, applier, "Namespace", namespace)):
+        return f"Namespace {namespace} has the label {GATE_LABEL}={GATE_DISABLED}"
+    return ""
+
+
+def permit_of(item: Object) -> str:
+    """Return the name of the RolloutPermit of a gate's binding. Empty for other objects, also those of `protect`."""
+    is_gate = item.kind == f"{POLICY.name}Binding" and policy_name("") in item.root.text("spec", "policyName")
+    return item.root.text("spec", "paramRef", "name") if is_gate else ""
+
+
+def _binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
+    for owner, binding in tree.around(applier, permit_of).get(permit_name(cluster_name(tree, (applier, item))), []):
+        namespace = binding.root.text("spec", "paramRef", "namespace")
+        if owner.realm == applier.realm and same_namespace(namespace, item.namespace or applier.namespace):
+            return binding
+    return None
+
+
+def _entry(tree: Tree, applier: Applier, item: Object) -> Entry | None:
+    """Return the cluster's entry if it asks for a gate. Of several, any may be that of another management cluster."""
+    named = tree.entries.get(cluster_name(tree, (applier, item)), [])
+    entries = [entry for entry in named if same_namespace(entry.namespace, item.namespace or applier.namespace)]
+    return entries[0] if len(entries) == 1 and entries[0].enables("enforce") else None
+
+
+def _named(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
+    named = tree.around(applier, name_of).get(name, [])
+    return [item for owner, item in named if owner.realm == applier.realm and item.kind == kind]
+
+
+def _controllers(tree: Tree, applier: Applier, item: Object, pool: Subject) -> Iterator[Controller]:
+    """Yield the provider's controllers, if the tree installs them itself or through the Cluster API Operator."""
+    adapter = registry.of_provider(pool.providers[0]) if pool.providers else None
+    if adapter is None:
+        return
+    for provider in _named(tree, applier, "ControlPlaneProvider", adapter.provider):
+        yield Controller(str(provider), version_in(f":{provider.root.text('spec', 'version')}"), "")
+    for owner, deployment in tree.around(applier, _provider_image).get(adapter.image, []):
+        metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.namespace}
+        placed = deployment.plain | {"metadata": metadata}
+        with suppress(Malformed):
+            if owner.realm == applier.realm and provider_deployments(
+                adapter, [placed], item.namespace or applier.namespace
+            ):
+                yield controller_of(placed, adapter)
+
+
+def _provider_image(item: Object) -> str:
+    containers = item.root.items("spec", "template", "spec", "containers") if item.kind == "Deployment" else []
+    images = " ".join(container.text("image") for container in containers)
+    return next((adapter.image for adapter in registry.ADAPTERS if adapter.image in images), "")
