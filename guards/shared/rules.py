@@ -340,7 +340,9 @@ GATE = {
     ),
     "override": Rule("an operator has opened the gate", warns=True, blames_hooks=False),
     "unpermitted": Rule("a machine is being removed or updated in place without a permit", warns=True),
-    "gate": Rule("the gate is not proven live, or a permit cannot be written; preflight exits with code 3"),
+    "gate": Rule(
+        "the gate is not proven live or misses a pool, or a permit cannot be written; preflight exits with code 3"
+    ),
     "new-run": Rule(
         "only another run may permit the next removal; exits with code 3",
         ends_run=True,

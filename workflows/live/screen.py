@@ -44,6 +44,10 @@ def _head(status: Status) -> Iterator[Styled]:
     gate = _gate(status.gate) if status.gate else ""
     yield "   ".join(filter(None, (f"{status.namespace}/{status.cluster}", versions, gate, _left(status)))), "bold"
     yield (_run(status.run, status.looked_at) if status.run else "no runs found"), "dim"
+    if status.safeguards and status.safeguards.storage:
+        yield f"storage: {', '.join(status.safeguards.storage)}", "dim"
+    if status.safeguards and status.safeguards.off:
+        yield f"safeguards that are off: {', '.join(status.safeguards.off)}", "yellow"
 
 
 def _gate(gate: GateStatus) -> str:

@@ -83,13 +83,15 @@ def status(
 ) -> None:
     """Show a rollout's progress: machines being replaced or blocked, the reason, the time left, and any problems."""
     from workflows.live.document import document
+    from workflows.live.safeguards import unaccounted_volumes
     from workflows.status.show import show
 
     if every:
         return _status_of_all(which, Output.TABLE if output is Form.WIDE else Output(output))
     where = which.target()
     with which.connected() as client:
-        found = document(reader(client, where).poll())
+        situation = reader(client, where).poll()
+        found = document(situation, unaccounted_volumes(client, situation))
     if output in (Form.TABLE, Form.WIDE):
         return show(found, console(), wide=output is Form.WIDE)
     return emit(found.model_dump(mode="json", by_alias=True), Output(output), table="", name=found.cluster)

@@ -122,7 +122,7 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
     if report.same:
         other = "" if asked else "; --since names another commit"
         say(shell.printable(f"nothing differs from {options.since}: there was no change to verify{other}"))
-    for line in report.not_checked:
+    for line in (*report.not_checked, *report.unset):
         say(shell.printable(line))
     say(summary(report))
     if report.count(Level.ERROR):

@@ -23,6 +23,9 @@ class Entry:
     def namespace(self) -> str:
         return self.node.text("namespace") or "default"
 
+    def __str__(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
     def setting(self, *path: str) -> Node | None:
         """Return the cluster's value of a key, or else the top-level one."""
         return self.node.at(*path) or self.file.at(*path)

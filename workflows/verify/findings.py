@@ -93,6 +93,7 @@ RULES = {
     "secret-build": "every encrypted Secret reaches the cluster, decrypted",
     "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
     "gate": "in enforce mode, the gate can hold each pool that is neither exempt nor of an unsupported kind",
+    "safeguard": "the config file loses no key such as `protect` or `storage` (compared with git; a warning)",
     "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
 }
 """The requirement that each rule checks, by rule id."""

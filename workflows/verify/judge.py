@@ -28,6 +28,7 @@ from workflows.verify.rules import (
     pruned,
     references,
     rejected,
+    safeguards,
     secrets,
     successors,
     teardown,
@@ -89,6 +90,7 @@ OF_A_CHANGE = (
     hosts.hosts,
     hosts.node_reuse,
     successors.steps,
+    safeguards.dropped,
 )
 NOBODY = "; nothing in this tree applies it"
 
@@ -140,6 +142,8 @@ class Report:
 
     not_checked: tuple[str, ...] = ()
     """A line for each rule that lacked an input, such as the network or talosctl."""
+    unset: tuple[str, ...] = ()
+    """Lines about the safeguards that a config file does not mention."""
 
     def count(self, level: Level) -> int:
         return sum(1 for each in self.findings if each.level is level)
@@ -183,6 +187,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
         len(set(found)) - len(set(reported)),
         tuple(sorted(options.only - {*tree.paths, *tree.used, *files.left_out})),
         tuple(not_checked(tree.not_checked)),
+        tuple(safeguards.unset(tree)),
     )
 
 

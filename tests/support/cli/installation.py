@@ -15,6 +15,7 @@ import yaml
 from guards.shared.naming import triggered_workflow
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 from guards.simulator import Simulation
+from guards.simulator.render import render
 from tests.support.cli.fakeapi import not_found, status
 from tests.support.simulator.management import Management
 from workflows.exporter.overlay import rendered
@@ -46,6 +47,24 @@ class Installation(Management):
         self.works = lambda: True  # no time passes
         ours = _exported(site)
         self.objects = [*ours, *_programs(), *_alive(site, ours), _run(self.simulation)]
+        self._applied = ours
+        if provider == "kubeadm":
+            self.provider_pod["containers"][0]["image"] = "registry.k8s.io/kubeadm-control-plane-controller:v1.14.2"
+
+    @property
+    def provider_pod(self) -> Document:
+        return self.the("Deployment", "cacppt")["spec"]["template"]["spec"]
+
+    def apply(self, site: Site) -> None:
+        """Replace the orchestrator's objects with those of another config file."""
+        others = [item for item in self.objects if item not in self._applied]
+        self._applied = _exported(site)
+        self.objects = [*self._applied, *others]
+
+    def in_git(self) -> list[Document]:
+        """Return the manifests of the Cluster, its control plane and its provider."""
+        records = (self.simulation.cluster, self.simulation.control_plane)
+        return [*(render(record, "v1beta2", "default") for record in records), self.the("Deployment", "cacppt")]
 
     def the(self, kind: str, name: str) -> Document:
         """Return the only object of this kind whose name starts with `name`."""

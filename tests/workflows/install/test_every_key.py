@@ -1,0 +1,235 @@
+"""Remove or falsify each key of the config file that `install` writes. None may cost a safeguard in silence."""
+
+import copy
+import json
+import shutil
+from dataclasses import dataclass
+from functools import reduce
+from operator import getitem
+from pathlib import Path
+
+import pytest
+import yaml
+
+from guards.exits import Exit
+from guards.kube.argo.applied import applied_values
+from tests.support.cli.installation import Installation
+from tests.support.storage.cloudnativepg import World, serve
+from tests.support.verify.trees import committed, report
+from workflows.site import SiteError, load
+
+pytestmark = pytest.mark.thorough
+STORAGE = [{"kind": "cloudnativepg", "disks": "wiped"}]
+REMOVED = object()
+
+
+@dataclass
+class Lab:
+    run: object
+    cluster: Installation
+    folder: Path
+    safety: object = None
+
+    def apply(self):
+        self.cluster.apply(load("rollout.yaml"))
+
+    def status(self):
+        self.apply()
+        return json.loads(self.run("status", "-o", "json").stdout)
+
+    def verified(self):
+        rules = ("gate", "safeguard", "cluster-name")
+        return {finding.rule for finding in report(self.folder).findings if finding.rule in rules}
+
+    def what_protects(self):
+        """Return the admission rules, the permit's limits, and the settings and steps of a run."""
+        parts = []
+        for item in copy.deepcopy(self.cluster.objects):
+            if item["kind"].startswith(("ValidatingAdmissionPolicy", "RolloutPermit")):
+                for validation in item.get("spec", {}).get("validations", ()):
+                    validation.pop("messageExpression", None)
+                parts.append(item)
+        template = self.cluster.the("WorkflowTemplate", "capi-rollout-orchestrator")
+        settings = dict(applied_values(template, "default", "homelab"))
+        for name in ("siteValues", "syncPeriod"):  # the source of the others; an input of estimates
+            settings.pop(name, None)
+        return parts, settings, [step["name"] for step in template["spec"]["templates"]]
+
+
+def harmless(lab):
+    lab.apply()
+    assert lab.what_protects() == lab.safety
+
+
+def rejected(lab):
+    with pytest.raises(SiteError):  # so nothing is exported
+        load("rollout.yaml")
+    assert lab.run("status").exit_code == Exit.USAGE
+
+
+def rejected_and_missed(lab):
+    rejected(lab)
+    assert lab.verified() == {"safeguard"}
+
+
+def forgotten(key):
+    def verdict(lab):
+        assert lab.status()["safeguards"]["off"] == [key]
+        assert lab.verified() == {"safeguard"}
+
+    return verdict
+
+
+def opt_out(key):
+    def verdict(lab):
+        assert lab.status()["safeguards"]["off"] == [key]
+        assert lab.verified() == set()
+
+    return verdict
+
+
+def opt_in(parameter):
+    def verdict(lab):
+        lab.apply()
+        admission, settings, _ = lab.what_protects()
+        assert admission == lab.safety[0]
+        assert {name for name, _ in settings.items() ^ lab.safety[1].items()} == {parameter}
+
+    return verdict
+
+
+def gate_down(lab):
+    assert lab.status()["gate"]["state"] == "down"
+    shutil.rmtree("overlay", ignore_errors=True)
+    assert lab.run("export").exit_code == 0
+    assert lab.verified() == {"gate"}
+    shutil.rmtree("overlay")
+
+
+def no_such_cluster(lab):
+    assert lab.run("status").exit_code == Exit.REFUSED
+    assert lab.verified() == {"cluster-name"}
+
+
+def volumes_unguarded(lab):
+    assert "unguarded-volume" in [insight["rule"] for insight in lab.status()["insights"]]
+
+
+def storage_forgotten(lab):
+    volumes_unguarded(lab)
+    assert lab.verified() == {"safeguard"}
+
+
+def storage_unreadable(lab):
+    assert any("accounted for is unknown" in insight["what"] for insight in lab.status()["insights"])
+
+
+def disks_shown(lab):
+    assert lab.status()["safeguards"]["storage"] == ["cloudnativepg (disks kept)"]
+
+
+def switch(key):
+    return [(REMOVED, forgotten(key)), (False, opt_out(key))]
+
+
+VERDICTS = {
+    "argo": [(REMOVED, harmless)],
+    "argo.namespace": [(REMOVED, harmless), ("other", harmless)],
+    "image": [(REMOVED, rejected)],
+    "image.name": [(REMOVED, harmless), ("registry.test/other", harmless)],
+    "image.tag": [(REMOVED, rejected), ("2", harmless)],
+    "enforce": [(REMOVED, rejected_and_missed), (False, rejected)],
+    "protect": [*switch("protect"), (True, opt_out("protect: strict"))],
+    "tryHooks": switch("tryHooks"),
+    "syncPeriod": [(REMOVED, harmless), ("10m", harmless)],
+    "preconditions": [(REMOVED, forgotten("preconditions"))],
+    "preconditions.references": switch("preconditions.references"),
+    "preconditions.localVolumes": [(REMOVED, harmless), (False, rejected)],
+    "preconditions.allVolumes": switch("preconditions.allVolumes"),
+    "preconditions.hosts": switch("preconditions.hosts"),
+    "preconditions.images": switch("preconditions.images"),
+    "preconditions.talosctl": [(REMOVED, forgotten("preconditions.talosctl"))],
+    "preconditions.talosctl.tag": [(REMOVED, rejected), ("v1.12.0", harmless)],
+    "bundle": [(REMOVED, harmless), (True, harmless)],
+    "clusters": [(REMOVED, rejected)],
+    "clusters.name": [(REMOVED, rejected), ("other", no_such_cluster)],
+    "clusters.namespace": [(REMOVED, harmless), ("other", no_such_cluster)],
+    "clusters.controlPlaneProvider": [(REMOVED, harmless), ("kubeadm", gate_down), ("other", gate_down)],
+    "clusters.infrastructure": [(REMOVED, rejected)],
+    "clusters.infrastructure.group": [(REMOVED, harmless), ("infrastructure.example.org", harmless)],
+    "clusters.infrastructure.version": [(REMOVED, rejected), ("v1", harmless)],
+    "clusters.infrastructure.machines": [(REMOVED, rejected), ("OtherMachine", harmless)],
+    "clusters.infrastructure.templates": [(REMOVED, rejected), ("OtherMachineTemplate", harmless)],
+    "clusters.storage": [(REMOVED, storage_forgotten), ([], volumes_unguarded)],
+    "clusters.storage.kind": [(REMOVED, rejected), ("longhorn", storage_unreadable)],
+    "clusters.storage.disks": [(REMOVED, rejected), ("kept", disks_shown)],
+    "clusters.volumes": [(REMOVED, harmless), ([{"driver": "local", "data": "disposable"}], opt_in("volumes"))],
+    "hosts": [(REMOVED, harmless)],
+    "hosts.rebootFreed": [(REMOVED, harmless), (True, opt_in("rebootFreed"))],
+    "remediation": [(REMOVED, harmless)],
+    "remediation.enabled": [(REMOVED, harmless), (True, opt_in("maxRemediations"))],
+    "events": [(REMOVED, harmless)],
+    "events.enabled": [(REMOVED, harmless), (False, harmless)],
+    "events.eventBus": [(REMOVED, harmless), ("other", harmless)],
+}
+WITH_KUBEADM = {
+    "clusters.controlPlaneProvider": [(REMOVED, rejected), ("talos-community", gate_down)],
+    "clusters.controlPlaneServiceAccount": [(REMOVED, gate_down), ("programs/other", gate_down)],
+}
+
+
+def paths(value, above=()):
+    if isinstance(value, list):
+        yield from paths(value[0], (*above, 0))
+    elif isinstance(value, dict):
+        for key, below in value.items():
+            yield (*above, key)
+            yield from paths(below, (*above, key))
+
+
+def edited(config, path, value):
+    config = copy.deepcopy(config)
+    parent = reduce(getitem, path[:-1], config)
+    if value is REMOVED:
+        del parent[path[-1]]
+    else:
+        assert parent[path[-1]] != value
+        parent[path[-1]] = value
+    return config
+
+
+@pytest.mark.parametrize(
+    ("cluster", "verdicts"),
+    [("talos", VERDICTS), ("kubeadm", WITH_KUBEADM)],
+    indirect=["cluster"],
+    ids=["talos", "kubeadm"],
+)
+def test_no_key_costs_a_safeguard_in_silence(run, install, cluster, folder, monkeypatch, verdicts):
+    assert install("--no-apply", "--yes").exit_code == 0
+    shutil.rmtree("overlay")
+    file = folder / "rollout.yaml"
+    config = yaml.safe_load(file.read_text())
+    config["clusters"][0]["storage"] = STORAGE
+    file.write_text(yaml.safe_dump(config))
+    (folder / "cluster.yaml").write_text(yaml.safe_dump_all(cluster.in_git()))
+    committed(folder)
+    serve(World().cluster("w1", "w2", "w3"), monkeypatch)
+    lab = Lab(run, cluster, folder)
+    status = lab.status()
+    assert status["gate"]["state"] == "live"
+    assert status["safeguards"]["off"] == []
+    assert status["insights"] == []
+    assert lab.verified() == set()
+    lab.safety = lab.what_protects()
+
+    keys = {".".join(filter(None, path)): path for path in paths(config)}
+    assert keys.keys() - VERDICTS.keys() - verdicts.keys() == set(), "each key that install writes needs a verdict"
+    failures = []
+    for key, edits in verdicts.items():
+        for value, verdict in edits:
+            file.write_text(yaml.safe_dump(edited(config, keys[key], value)))
+            try:
+                verdict(lab)
+            except (AssertionError, SiteError, pytest.fail.Exception) as error:
+                failures.append(f"{key}: {'removed' if value is REMOVED else value}: {str(error)[:400]}")
+    assert not failures, "\n".join(failures)

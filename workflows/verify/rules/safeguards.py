@@ -1,0 +1,45 @@
+"""Report the safeguards that are off only because the config file lacks their key. An explicit `false` is a choice."""
+
+from collections.abc import Iterator
+
+from guards.core.wording import few
+from workflows.verify.configs import Entry, entries_in
+from workflows.verify.findings import Finding, warning
+from workflows.verify.tree import Tree
+
+_EXPECTED = ("protect", "preconditions.allVolumes")
+"""The keys without which enforce mode can lose data."""
+_PRECONDITIONS = ("references", "hosts", "talosctl", "images", "localVolumes", "allVolumes", "disruptionBudgets")
+_KEYS = ("enforce", "protect", "tryHooks", "storage", "checks", *(f"preconditions.{key}" for key in _PRECONDITIONS))
+
+
+def dropped(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    earlier = {(entry.file.place.path, str(entry)): entry for entry in entries_in(before.documents)}
+    for entry in entries_in(tree.documents):
+        old = earlier.get((entry.file.place.path, str(entry)))
+        if old is None or _chooses_watch_mode(entry):
+            continue
+        if keys := [key for key in _KEYS if old.enables(*key.split(".")) and _is_unset(entry, key)]:
+            text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
+            yield warning("safeguard", f"Cluster {entry}", entry.node.place, text)
+
+
+def unset(tree: Tree) -> Iterator[str]:
+    """Yield notes, and not findings: the config files of earlier releases lack these keys."""
+    clusters: dict[str, list[str]] = {}
+    for entry in entries_in(tree.documents):
+        expected = _EXPECTED if entry.enables("enforce") else ("enforce",)
+        if keys := [key for key in expected if _is_unset(entry, key)]:
+            clusters.setdefault(", ".join(keys), []).append(str(entry))
+    for missing, names in clusters.items():
+        yield f"not set, and so off for {few(names)}: {missing} (docs/configuration.md)"
+
+
+def _chooses_watch_mode(entry: Entry) -> bool:
+    return entry.setting("enforce") is not None and not entry.enables("enforce")
+
+
+def _is_unset(entry: Entry, key: str) -> bool:
+    if key == "preconditions.localVolumes" and entry.enables("preconditions", "allVolumes"):
+        return False  # implied
+    return entry.setting(*key.split(".")) is None
