@@ -17,7 +17,7 @@ from workflows.holding.deployments import SERVICE_ACCOUNT, controller_of, provid
 from workflows.holding.gaps import Evidence, Gap, Subject, annotations_of, gap_of
 from workflows.holding.policy import POLICY, read_policy
 from workflows.live.feature_gates import DEPLOYMENT
-from workflows.live.gate import exempt_deployments
+from workflows.live.gate import exempt_deployments, is_in_effect
 
 MACHINE_POOL = "MachinePool"
 EVIDENCE_LASTS = timedelta(minutes=5)
@@ -28,6 +28,8 @@ EVIDENCE_LASTS = timedelta(minutes=5)
 class GapReader:
     cluster: ManagementCluster
     parameters: Parameters
+    are_installed: bool
+    """Whether the parameters are those of the WorkflowTemplate, and not local ones or defaults."""
     unread: tuple[str, ...] = ()
     """The evidence that could not be read."""
     _evidence: Evidence | None = None
@@ -38,7 +40,7 @@ class GapReader:
         """Return the gaps of a policy that is in effect."""
         if not (self._evidence and self._read_at and snapshot.taken_at - self._read_at < EVIDENCE_LASTS):
             self._evidence, self._read_at = self._read(snapshot), snapshot.taken_at
-        refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
+        refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools if self._evidence.configured}
         gaps = []
         for pool in self._subjects(snapshot):
             if gap := gap_of(pool, self._evidence):
@@ -68,6 +70,9 @@ class GapReader:
         with self._reading("the admission policy"):
             policy = self.cluster.get(POLICY, "", policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
+            if not self.are_installed:  # the policy knows better than a guess
+                evidence = Evidence(policy=evidence.policy)
+                provider = next((pool.provider for pool in snapshot.pools if pool.provider), provider)
         with self._reading("MachinePools"):
             kind = self.cluster.discovered(CAPI, MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, labels, lambda pool: text(pool, "metadata", "name"))
@@ -106,7 +111,7 @@ class GapReader:
 def with_gaps(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
     """Mark the pools that escape the gate, so that no rule counts on their being held, and the brake covers them."""
     causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
-    if not causes:
+    if not is_in_effect(snapshot):
         return snapshot
     pools = (replace(pool, ungated=causes.get((pool.kind, pool.name), "")) for pool in snapshot.pools)
     return replace(snapshot, pools=tuple(pools))

@@ -19,6 +19,7 @@ from guards.kube import access
 from guards.kube.access import Kind, infrastructure_kind
 from guards.kube.errors import Conflict, Forbidden, Invalid, NotFound, NotServed
 from guards.simulator import Simulation
+from guards.simulator.simulation import KUBEADM_CONTROL_PLANE, TALOS_KINDS
 
 IDLE = 0.04
 """Real seconds without a request after which simulated time advances."""
@@ -130,7 +131,7 @@ class Management:
         found = OBJECT.fullmatch(urlsplit(path).path.removesuffix("/status"))
         if found is None:
             return 200, self._discovery(*path.removeprefix("/apis/").split("/"))
-        kind = next(kind for kind in KINDS if kind.plural == found["plural"])
+        kind = next(kind for kind in (*KINDS, KUBEADM_CONTROL_PLANE) if kind.plural == found["plural"])
         if kind.name in self.simulation.at_v1beta1 and "/v1beta1/" in path:
             kind = replace(kind, versions=("v1beta1",))
         if urlsplit(path).path.endswith("/status"):
@@ -161,12 +162,20 @@ class Management:
                 return 200, {"apiVersion": "v1", "kind": "Status", "status": "Success", "details": details}
         raise AssertionError(f"{method} {kind}")
 
+    @property
+    def _kinds(self) -> tuple[Kind, ...]:
+        if self.simulation.provider != "kubeadm":
+            return KINDS
+        return (KUBEADM_CONTROL_PLANE, *(kind for kind in KINDS if kind.name not in TALOS_KINDS))
+
     def _discovery(self, group: str, version: str = "") -> Any:
         if version:
-            listed = [{"name": kind.plural, "kind": kind.name} for kind in KINDS if kind.group == group]
+            listed = [{"name": kind.plural, "kind": kind.name} for kind in self._kinds if kind.group == group]
             return {"apiVersion": "v1", "kind": "APIResourceList", "resources": listed}
-        versions = {self.simulation.served_version(kind) for kind in KINDS if kind.group == group}
-        versions |= {"v1beta1" for kind in KINDS if kind.group == group and kind.name in self.simulation.at_v1beta1}
+        versions = {self.simulation.served_version(kind) for kind in self._kinds if kind.group == group}
+        versions |= {
+            "v1beta1" for kind in self._kinds if kind.group == group and kind.name in self.simulation.at_v1beta1
+        }
         return {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": version} for version in versions]}
 
 
@@ -186,7 +195,7 @@ def _handler(management: Management) -> type[BaseHTTPRequestHandler]:
 
         def do_GET(self) -> None:
             if "watch=true" in self.path:
-                self._watch(next(kind.name for kind in KINDS if f"/{kind.plural}?" in self.path))
+                self._watch(next(kind.name for kind in self._kinds if f"/{kind.plural}?" in self.path))
             else:
                 self._do("GET")
 

@@ -107,7 +107,7 @@ def gate_down(lab):
 
 
 def no_such_cluster(lab):
-    assert lab.run("status").exit_code == Exit.REFUSED
+    assert lab.run("status").exit_code in (Exit.REFUSED, Exit.FORBIDDEN)  # the simulator admits only one namespace
     assert lab.verified() == {"cluster-name"}
 
 
@@ -149,7 +149,7 @@ VERDICTS = {
     "preconditions.hosts": switch("preconditions.hosts"),
     "preconditions.images": switch("preconditions.images"),
     "preconditions.talosctl": [(REMOVED, forgotten("preconditions.talosctl"))],
-    "preconditions.talosctl.tag": [(REMOVED, rejected), ("v1.12.0", harmless)],
+    "preconditions.talosctl.tag": [(REMOVED, rejected), ("v1.11.0", harmless)],
     "bundle": [(REMOVED, harmless), (True, harmless)],
     "clusters": [(REMOVED, rejected)],
     "clusters.name": [(REMOVED, rejected), ("other", no_such_cluster)],
@@ -158,8 +158,8 @@ VERDICTS = {
     "clusters.infrastructure": [(REMOVED, rejected)],
     "clusters.infrastructure.group": [(REMOVED, harmless), ("infrastructure.example.org", harmless)],
     "clusters.infrastructure.version": [(REMOVED, rejected), ("v1", harmless)],
-    "clusters.infrastructure.machines": [(REMOVED, rejected), ("OtherMachine", harmless)],
-    "clusters.infrastructure.templates": [(REMOVED, rejected), ("OtherMachineTemplate", harmless)],
+    "clusters.infrastructure.machines": [(REMOVED, rejected), ("OtherMachine", rejected)],
+    "clusters.infrastructure.templates": [(REMOVED, rejected), ("OtherMachineTemplate", rejected)],
     "clusters.storage": [(REMOVED, storage_forgotten), ([], volumes_unguarded)],
     "clusters.storage.kind": [(REMOVED, rejected), ("longhorn", storage_unreadable)],
     "clusters.storage.disks": [(REMOVED, rejected), ("kept", disks_shown)],
@@ -205,6 +205,7 @@ def edited(config, path, value):
     ids=["talos", "kubeadm"],
 )
 def test_no_key_costs_a_safeguard_in_silence(run, install, cluster, folder, monkeypatch, verdicts):
+    cluster.provider_pod["containers"][0]["args"] = ["--sync-period=1m"]
     assert install("--no-apply", "--yes").exit_code == 0
     shutil.rmtree("overlay")
     file = folder / "rollout.yaml"
@@ -231,5 +232,5 @@ def test_no_key_costs_a_safeguard_in_silence(run, install, cluster, folder, monk
             try:
                 verdict(lab)
             except (AssertionError, SiteError, pytest.fail.Exception) as error:
-                failures.append(f"{key}: {'removed' if value is REMOVED else value}: {str(error)[:400]}")
+                failures.append(f"{key}: {'removed' if value is REMOVED else value}: {error}")
     assert not failures, "\n".join(failures)

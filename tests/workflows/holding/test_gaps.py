@@ -1,0 +1,234 @@
+"""No command calls a pool gated if the cluster or the tree shows that the admission policy misses it."""
+
+import copy
+import json
+
+import pytest
+import yaml
+
+from guards.exits import Exit
+from guards.kube.capi.control_planes.talos_community import HOOK
+from guards.shared.naming import GATE_DISABLED, GATE_LABEL
+from tests.support.checks.config import METAL
+from tests.support.cli.fakeapi import kubeconfig, status
+from tests.support.cli.installation import Installation
+from tests.support.plan.enforced import GATED, change
+from tests.support.verify.topology import item
+from tests.support.verify.trees import CLUSTER, newer, said, written
+from workflows.holding.policy import read_policy
+from workflows.manifests.admission import policy
+from workflows.manifests.admission.by_cluster import GatedDelete
+from workflows.manifests.admission.objects import POLICY_FILE, files
+from workflows.plan.document import of_files
+from workflows.site import Site, load
+
+pytestmark = pytest.mark.thorough
+CAPI = "/apis/cluster.x-k8s.io/v1beta2"
+KUBEADM = {"controlPlaneProvider": "kubeadm"}
+
+
+def config(**keys):
+    entry = {"name": "homelab", "infrastructure": METAL} | keys
+    return {"image": {"name": "registry.test/guards", "tag": "1"}, "enforce": True, "clusters": [entry]}
+
+
+def gate(**keys):
+    return files(Site.model_validate(config(**keys)))[POLICY_FILE]
+
+
+@pytest.fixture
+def installed(folder, monkeypatch, request):
+    def install(provider, **keys):
+        (folder / "rollout.yaml").write_text(yaml.safe_dump(config(**keys)))
+        cluster = Installation(load("rollout.yaml"), provider)
+        request.addfinalizer(cluster.close)
+        monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", cluster.url)))
+        return cluster
+
+    return install
+
+
+def release(version):
+    def edit(cluster):
+        container = cluster.provider_pod["containers"][0]
+        container["image"] = container["image"].replace("0.5.13", version)
+
+    return edit
+
+
+def policy_for(**keys):
+    return lambda cluster: cluster.the("ValidatingAdmissionPolicy", "capi-rollout-gate").update(gate(**keys)[0])
+
+
+def without_hooks(cluster):
+    for machine in cluster.simulation.all("Machine"):
+        machine.annotations = {}
+        cluster.simulation.touch(machine)
+
+
+RIGHT = KUBEADM | {"controlPlaneServiceAccount": "programs/default"}
+LIVE = {
+    "provider omitted": ("kubeadm", {}, None),
+    "kubeadm for Talos": ("talos", KUBEADM, None),
+    "Sidero's for the community's": ("talos-community", {}, None),
+    "the community's for Sidero's": ("talos", {"controlPlaneProvider": "talos-community"}, None),
+    "another account": ("kubeadm", KUBEADM, None),
+    "no such account": ("kubeadm", KUBEADM, lambda cluster: cluster.remove("Deployment", "cacppt")),
+    "no hook": ("kubeadm", RIGHT, without_hooks),
+    "too old": ("talos", {}, release("0.5.12")),
+    "too new": ("talos", {}, release("0.6.0")),
+    "policy of another provider": ("kubeadm", RIGHT, policy_for()),
+    "policy with an exemption": ("talos", {}, policy_for(exempt={"controlPlane": True})),
+}
+
+
+def document(run, *words):
+    return json.loads(run(*words, "-o", "json").stdout)
+
+
+@pytest.mark.parametrize("case", LIVE)
+def test_fault_is_reported_before_anything_changes(run, installed, case):
+    provider, keys, edit = LIVE[case]
+    cluster = installed(provider, **keys)
+    if edit:
+        edit(cluster)
+    plan = document(run, "plan")
+    assert plan["gate"]["state"] == "down"
+    assert [pool["pool"] for pool in plan["gate"]["ungated"]] == ["homelab-cp"]
+    assert not plan["enforced"]
+    assert plan["exit"] == Exit.REFUSED
+
+
+def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
+    world = installed("kubeadm", **KUBEADM).simulation
+    for pool in ("homelab-cp", "homelab-workers"):
+        world.change(pool, config="2")
+    world.advance(300)
+    monkeypatch.setattr("workflows.drills.workflow.perform", lambda *_: ("drill", []))
+    for command in ("status", "explain", "plan", "doctor", "drill", "gate close", "install --no-apply --no-connect"):
+        output = " ".join(run(*command.split()).output.split())
+        assert "gate does not hold KubeadmControlPlane homelab-cp" in output, command
+        assert "gate live" not in output
+        assert ", gated" not in output
+    (row,) = document(run, "status", "--all")["clusters"]
+    assert row["state"] == "rolling"
+    assert [turn["state"] for turn in row["status"]["gate"]["pending"]] == ["open", "held"]
+    assert "annotate kubeadmcontrolplane" in row["status"]["insights"][0]["commands"][0]
+
+
+def test_pools_that_need_no_permits_are_named_and_are_no_fault(run, installed):
+    cluster = installed("talos", controlPlaneProvider="other", exempt={"machineDeployments": ["spot"]})
+    path = f"{CAPI}/namespaces/default/clusters/homelab"
+    cluster.replies[path] = copy.deepcopy(cluster.answer("GET", path, None))
+    cluster.replies[path][1]["spec"]["controlPlaneRef"]["kind"] = "RKE2ControlPlane"
+    cluster.replies[CAPI] = cluster.answer("GET", CAPI, None)
+    cluster.replies[CAPI][1]["resources"].append({"name": "machinepools", "kind": "MachinePool"})
+    pool = {
+        "apiVersion": "cluster.x-k8s.io/v1beta2",
+        "kind": "MachinePool",
+        "metadata": {"name": "cloud", "namespace": "default"},
+    }
+    listed = pool | {"kind": "MachinePoolList", "metadata": {"resourceVersion": "1"}, "items": [pool]}
+    cluster.replies[f"{CAPI}/namespaces/default/machinepools"] = 200, listed
+    assert "gate live, except for homelab-cp, spot, cloud" in run("status").stdout
+
+
+def test_evidence_that_cannot_be_read_is_named(run, installed):
+    installed("talos").replies["/apis/apps/v1/deployments"] = status(403, "no")
+    assert [insight["rule"] for insight in document(run, "status")["insights"]] == ["gate"]
+
+
+def test_default_provider_is_no_fault_if_the_installed_one_is_unknown(run, installed, folder):
+    installed("kubeadm", **RIGHT).remove("WorkflowTemplate", "capi-rollout-orchestrator")
+    (folder / "rollout.yaml").unlink()
+    assert document(run, "status", "--cluster", "homelab")["gate"]["state"] == "live"
+
+
+def test_config_without_enforce_is_reported(run, installed, folder):
+    installed("talos", enforce=False)
+    assert "safeguards that are off: enforce" in run("status").stdout
+    written(folder, {"rollout.yaml": "clusters: [{name: homelab}]", "all.yaml": CLUSTER})
+    assert "off for default/homelab: enforce" in run("verify", ".").stderr
+
+
+@pytest.mark.parametrize(("flags", "warns"), [((), True), (("--provider", "talos"), False)])
+def test_offline_init_says_which_provider_it_assumes(run, flags, warns):
+    result = run("init", "--site", "new.yaml", "--cluster", "a", "--machines", "v1beta1/Metal3Machine", *flags)
+    assert ("controlPlaneProvider" in result.stderr) is warns
+    assert load("new.yaml").clusters[0].control_plane_provider == "talos"
+
+
+@pytest.mark.parametrize("held", [0, 2, 28, 30])
+def test_policy_is_read_back_however_it_lists_its_clusters(held):
+    names = [f"c{number}" for number in range(30)]
+    deletes = [GatedDelete(name, "a/b", HOOK, remediates_itself=True) for name in names[:held]]
+    exported = {"spec": policy.spec("argo", "default", names, deletes=deletes)}
+    assert [name for name in names if read_policy(exported, name).account == "a/b"] == names[:held]
+
+
+def with_objects(*objects, text=CLUSTER):
+    return f"{text}---\n{yaml.safe_dump_all(objects)}"
+
+
+DISABLED = {
+    "apiVersion": "v1",
+    "kind": "Namespace",
+    "metadata": {"name": "default", "labels": {GATE_LABEL: GATE_DISABLED}},
+}
+OLD = {
+    "apiVersion": "operator.cluster.x-k8s.io/v1alpha2",
+    "kind": "ControlPlaneProvider",
+    "metadata": {"name": "talos"},
+    "spec": {"version": "v0.5.12"},
+}
+TREES = {
+    "another provider": with_objects(*gate(**KUBEADM)),
+    "no policy": with_objects(gate()[1]),
+    "policy of another cluster": with_objects(gate(name="lab")[0], gate()[1]),
+    "binding that only warns": GATED.replace("- Deny", "- Warn"),
+    "disabled Namespace": with_objects(DISABLED, text=GATED),
+    "too old": with_objects(OLD, text=GATED),
+}
+
+
+@pytest.mark.parametrize("case", TREES)
+def test_fault_in_a_tree_fails_verify_and_plan(tmp_path, case):
+    plan = of_files(change(tmp_path, TREES[case], newer("cp", text=TREES[case])))
+    assert plan.exit == Exit.REFUSED
+    assert not plan.clusters[0].enforced
+    assert not any("is held" in insight.what for insight in plan.insights)
+    assert ("gate", "error") in said(tmp_path)
+
+
+def test_correction_does_not_count_for_a_change_in_the_same_range(tmp_path):
+    plan = of_files(change(tmp_path, TREES["another provider"], newer("cp", text=GATED)))
+    assert plan.exit == Exit.REFUSED
+    assert not plan.clusters[0].enforced
+
+
+@pytest.mark.parametrize("by_class", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "version", "provider", "fails"),
+    [
+        ("Kubeadm", "v1beta2", "talos", True),
+        ("Kubeadm", "v1beta2", "other", True),
+        ("Kubeadm", "v1beta1", "kubeadm", False),
+        ("Talos", "v1beta1", "talos", True),
+        ("Talos", "v1alpha3", "talos-community", False),
+        ("RKE2", "v1beta1", "talos", True),
+        ("RKE2", "v1beta1", "other", False),
+    ],
+)
+def test_config_file_must_name_the_provider_of_the_manifests(tmp_path, kind, version, provider, fails, by_class):
+    kind += "ControlPlaneTemplate" if by_class else "ControlPlane"
+    reference = {"apiVersion": f"controlplane.cluster.x-k8s.io/{version}", "kind": kind, "name": "cp"}
+    spec = {"topology": {"classRef": {"name": "c"}}} if by_class else {"controlPlaneRef": reference}
+    tree = {
+        "rollout.yaml": yaml.safe_dump(config(controlPlaneProvider=provider)),
+        "cluster.yaml": item("cluster.x-k8s.io/v1beta2", "Cluster", "homelab", json.dumps(spec)),
+        "class.yaml": item(
+            "cluster.x-k8s.io/v1beta2", "ClusterClass", "c", json.dumps({"controlPlane": {"templateRef": reference}})
+        ),
+        "cp.yaml": item(reference["apiVersion"], kind, "cp", "{}"),
+    }
+    assert (("gate", "error") in said(written(tmp_path, tree))) is fails
