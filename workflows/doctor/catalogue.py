@@ -33,6 +33,7 @@ from workflows.doctor.checks import (
 from workflows.doctor.collect import accounts
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Row, bad, unknown
+from workflows.holding.deployments import dotted
 from workflows.manifests import settings
 from workflows.site import SiteError
 from workflows.verify.appliers.argo_cds import SETTINGS
@@ -126,7 +127,7 @@ CHECKS = (
     ),
     Check(
         "argo-workflows",
-        f"Argo Workflows {', '.join(map(programs.dotted, programs.ARGO_RELEASES))} or a later patch, serving "
+        f"Argo Workflows {', '.join(map(dotted, programs.ARGO_RELEASES))} or a later patch, serving "
         "argo.namespace and argo.instanceID; a newer minor release is a warning",
         _DEPLOYMENTS,
         argo.controller,

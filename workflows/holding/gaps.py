@@ -19,6 +19,7 @@ from workflows.holding.deployments import Controller, dotted
 from workflows.holding.policy import Policy
 
 EXPORT = "in rollout.yaml, then capi-rollout export"
+_APPLY = f"{EXPORT}, and apply"
 EXPORT_AGAIN = "run capi-rollout export, and apply gate-policy.yaml"
 UPGRADE = "follow docs/migrating.md#upgrade-the-controllers"
 
@@ -93,7 +94,7 @@ def _of_control_plane(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
     for provider in evidence.configured:
         if provider not in possible:
             cause = f"its provider is {' or '.join(possible)}, but controlPlaneProvider is {provider}"
-            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(possible)} {EXPORT}")
+            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(possible)} {_APPLY}")
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
     adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or possible))
@@ -105,9 +106,9 @@ def _of_control_plane(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
 def _of_provider(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterator[Gap]:
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
-        yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {EXPORT}")
+        yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY}")
     elif evidence.policy and evidence.policy.hook != hook:
-        fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {EXPORT}"
+        fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {_APPLY}"
         yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     elif isinstance(adapter.gate, DeleteGate):
         yield from _at_delete(pool, hook, evidence)
@@ -126,10 +127,10 @@ def _at_delete(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
     for controller in evidence.controllers:
         if controller.account not in ("", account):
             cause = f"{controller.name} runs as {controller.account}, but the policy matches only {account}"
-            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.account} {EXPORT}")
+            yield Gap(pool, cause, f"set controlPlaneServiceAccount: {controller.account} {_APPLY}")
     if evidence.is_account_missing and not evidence.controllers:
         cause = f"the policy matches only ServiceAccount {account}, which does not exist"
-        yield Gap(pool, cause, f"set controlPlaneServiceAccount {EXPORT}")
+        yield Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY}")
 
 
 def _at_annotation(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
