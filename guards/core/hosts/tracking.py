@@ -143,24 +143,29 @@ def with_next_hosts(poll: Poll) -> Poll:
     staying = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
     earlier = poll.memory.freed_hosts
     hosts = {server: host for server, host in earlier.items() if host.machine not in staying}
-    for machine in _next_machines(poll):
+    allowed = _allowed_machines(poll)
+    next_machines = list(allowed)
+    for pool in poll.snapshot.pools:
+        next_machines += expected_to_go(poll, pool)
+    for machine in next_machines:
         if not machine.server or is_departing(machine):
             continue
         host = earlier[machine.server] if _is_recorded(earlier, machine) else _in_use(poll, machine)
         if answer := poll.snapshot.probed.installations.get(machine.name):
             addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
             host = replace(host, installation=answer.id, addresses=addresses)
-        hosts[machine.server] = replace(host, down_before=tuple(machines_that_are_down(poll)))
+        # A revoked permit can still be used, but no check has allowed for the failure that revoked it.
+        if machine in allowed:
+            host = replace(host, down_before=tuple(machines_that_are_down(poll)))
+        hosts[machine.server] = host
     return poll.remembering(freed_hosts=hosts)
 
 
-def _next_machines(poll: Poll) -> list[Machine]:
+def _allowed_machines(poll: Poll) -> list[Machine]:
     machines: list[Machine] = []
     for turn in plan(poll):
         for removal in turn.allowed:
             machines += removal.machines
-    for pool in poll.snapshot.pools:
-        machines += expected_to_go(poll, pool)
     return machines
 
 

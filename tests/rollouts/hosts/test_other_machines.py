@@ -27,6 +27,18 @@ def test_host_is_not_rebooted_while_a_machine_that_failed_after_the_permit_is_do
     assert CONDITION in page.text
 
 
+def test_machine_that_fails_before_a_stale_cache_admits_the_removal_has_failed_after_the_permit():
+    lab = Scene(control_planes=3)
+    lab.stall("w")
+    lab.admission.lag = 10
+    lab.on_grant(faults.not_ready, lab, "cp-2", delay=15)
+    lab.on_grant(lab.nudge, "w", delay=20)
+    lab.run(until=lambda: lab.seconds > lab.released_at + RESEND + SOON)
+    assert list(lab.removed) == ["w-1"]
+    assert lab.reboot_requests == {}
+    assert "cp-2" in lab.pages[0].text
+
+
 def test_operator_is_warned_of_the_data_if_a_machine_has_failed_after_the_permit():
     lab = peer_fails_during_the_drain()
     lab.run(until=lambda: lab.pages, **BY_HAND)
