@@ -109,6 +109,7 @@ def test_status_updates_start_no_run(probe: Trigger) -> None:
     assert probe.runs(PROBE) == sorted([*before, run.name])
 
 
+@pytest.mark.deep
 def test_events_replayed_by_a_restarted_event_source_start_no_run(probe: Trigger) -> None:
     before, published = probe.runs(), bus()[0]
     old = {pod["metadata"]["name"] for pod in probe.pods("eventsource")}
@@ -121,6 +122,7 @@ def test_events_replayed_by_a_restarted_event_source_start_no_run(probe: Trigger
     assert probe.runs() == sorted([*before, run.name])
 
 
+@pytest.mark.deep
 def test_periodic_resync_starts_a_run_for_a_change_that_the_sensor_missed(probe: Trigger) -> None:
     pinned(probe)
     probe.apply("cron-workflow-capi-rollout.yaml")
@@ -170,6 +172,7 @@ def arguments(run: Run) -> dict[str, str]:
     return {row["name"]: row["value"] for row in run.workflow()["spec"]["arguments"]["parameters"]}
 
 
+@pytest.mark.deep
 def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_one(probe: Trigger) -> None:
     before = probe.runs()
     old = probe.control_plane(PROBE)["metadata"]["uid"]
@@ -188,7 +191,7 @@ def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_o
 
 
 def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, deep: bool) -> None:
-    many = 20 if deep else 4
+    many = 20 if deep else 2
     before = booted.runs(CP)
     first = booted.control_plane(CP)["metadata"]["generation"]
     booted.changes(CP, [strategy((count + 1) % 2) for count in range(many)])

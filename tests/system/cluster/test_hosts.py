@@ -138,7 +138,7 @@ class HostLab(Lab):
 Labs = dict[type[Rack], HostLab]
 
 
-@pytest.fixture(scope="module", params=["newest", "older"])
+@pytest.fixture(scope="module", params=["newest", pytest.param("older", marks=pytest.mark.deep)])
 def labs(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, go_module: Modules
 ) -> Iterator[Labs]:

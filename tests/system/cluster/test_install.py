@@ -33,7 +33,7 @@ from workflows.init.image import parse
 from workflows.manifests.admission import objects
 from workflows.site import load
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow its release's build
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow it down
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 (COMMANDS,) = re.findall(r"```sh\n(pipx install capi-rollout.*?)```", README, re.DOTALL)
@@ -50,16 +50,25 @@ class User:
     image: str
 
 
-@pytest.fixture(scope="module")
-def user(management: Management, tmp_path_factory: pytest.TempPathFactory) -> Iterator[User]:
-    """Yield a user who has installed the CLI from the release's index. The Node can pull from its registry."""
+@pytest.fixture(scope="session", autouse=True)
+def newcomer(tmp_path_factory: pytest.TempPathFactory) -> User:
+    """Return a user who has installed the CLI from the release's index.
+
+    As an autouse fixture it runs before `management`, and so before the other scenarios take the CPU.
+    """
     with network.outside():
         shell = new_shell(tmp_path_factory.mktemp("home"))
         with released(shell) as image:
             shell(PIPX)
-    shell.variables["KUBECONFIG"] = str(management.kubeconfig)
-    with registry.serving(shell.home, int(image.partition("/")[0].rpartition(":")[2])):
-        yield User(shell, image)
+    return User(shell, image)
+
+
+@pytest.fixture(scope="module")
+def user(newcomer: User, management: Management) -> Iterator[User]:
+    """Yield that user with a kubeconfig. The Node can pull from the release's registry."""
+    newcomer.shell.variables["KUBECONFIG"] = str(management.kubeconfig)
+    with registry.serving(newcomer.shell.home, int(newcomer.image.partition("/")[0].rpartition(":")[2])):
+        yield newcomer
 
 
 @contextmanager

@@ -237,6 +237,7 @@ def test_preflight_reports_a_replica_change_as_scaling_and_exits_0(management: M
     assert (code, "scaling: " in said) == (0, True)
 
 
+@pytest.mark.deep
 def test_preflight_does_not_refuse_a_run_while_cluster_api_is_scaling_up_the_workers(
     management: Management, talos: str
 ) -> None:
@@ -263,6 +264,7 @@ OLD_ENOUGH = ("--workers-timeout", "1s")
 """Flags with a timeout so short that the test machines, which are minutes old, no longer count as starting."""
 
 
+@pytest.mark.deep
 def test_machine_down_outside_a_rollout_is_reported_as_unhealthy(management: Management, talos: str) -> None:
     worker = management.list("machines", labels=WORKERS)[0]["metadata"]["name"]
     note = {"metadata": {"annotations": {"lab.talos/node": "not-ready"}}}

@@ -27,28 +27,32 @@ def test_a_worker_that_a_reboot_heals_is_rebooted_once(played: Played) -> None:
     assert says(played.run.output("workers", "summary"), "reboot", played.stuck)
 
 
-def breaks(management: Management, lab: str) -> tuple[Played, Played]:
+def breaks(management: Management, lab: str) -> Played:
+    return play(management, lab, node="broken")
+
+
+@pytest.mark.plays.with_args(breaks)
+def test_a_worker_that_a_reboot_does_not_heal_is_deleted_once(played: Played) -> None:
+    assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
+    assert played.reboots == {played.stuck: 1}
+    assert "deletionTimestamp" in played.machine["metadata"]
+    assert len(played.seen.seen) == 6 + 4, "three workers were replaced, and one of the new ones once more"
+    assert played.seen.worst("workers") == (1, 1)
+    summary = played.run.output("workers", "summary")
+    assert says(summary, "reboot", played.stuck)
+    assert says(summary, "delete", played.stuck)
+
+
+def breaks_twice(management: Management, lab: str) -> tuple[Played, Played]:
     """Use up the remediation budget on a worker that needs a reboot and a delete, then start a second rollout whose new
     worker hangs.
     """
-    first = play(management, lab, node="broken")
+    first = breaks(management, lab)
     return first, play(management, lab, node="hung")
 
 
-@pytest.mark.plays.with_args(breaks)
-def test_a_worker_that_a_reboot_does_not_heal_is_deleted_once(played: tuple[Played, Played]) -> None:
-    first, _ = played
-    assert (first.run.exit, first.run.phase) == (0, "Succeeded"), first.run.message
-    assert first.reboots == {first.stuck: 1}
-    assert "deletionTimestamp" in first.machine["metadata"]
-    assert len(first.seen.seen) == 6 + 4, "three workers were replaced, and one of the new ones once more"
-    assert first.seen.worst("workers") == (1, 1)
-    summary = first.run.output("workers", "summary")
-    assert says(summary, "reboot", first.stuck)
-    assert says(summary, "delete", first.stuck)
-
-
-@pytest.mark.plays.with_args(breaks)
+@pytest.mark.deep
+@pytest.mark.plays.with_args(breaks_twice)
 def test_24_hour_remediation_budget_also_applies_to_the_next_run(played: tuple[Played, Played]) -> None:
     first, second = played
     assert (second.run.exit, second.run.phase) == (3, "Failed"), second.run.message

@@ -8,7 +8,7 @@ import pytest
 
 from ci.cluster.pods import CTR
 from tests.system.cluster.labs import labs
-from tests.system.cluster.management import HOOK, Management, Object
+from tests.system.cluster.management import HOOK, Management, Object, Run
 
 pytestmark = pytest.mark.cluster("capi")
 
@@ -21,6 +21,12 @@ def workers(management: Management) -> Iterator[str]:
     """Provide a settled kubeadm cluster and yield its name."""
     with labs(management, *LABS):
         yield NAME
+
+
+@pytest.fixture(scope="module")
+def run(management: Management, workers: str) -> Run:
+    """Provide a finished run that had nothing to do."""
+    return management.submit(workers, "--scope", "workers", "--control-plane-timeout", "48m").ended()
 
 
 def test_exported_template_passes_strict_offline_argo_lint(management: Management) -> None:
@@ -48,8 +54,7 @@ def lost(sent: object, held: object, path: str = "spec") -> list[str]:
     return [] if sent == held or path.endswith(".image") else [f"{path}: {sent!r} became {held!r}"]
 
 
-def test_step_pod_runs_the_image_built_from_this_checkout(management: Management, workers: str) -> None:
-    run = management.submit(workers, "--scope", "workers").ended()
+def test_step_pod_runs_the_image_built_from_this_checkout(management: Management, run: Run) -> None:
     pod, *_ = management.list("pods", "argo", f"workflows.argoproj.io/workflow={run.name}")
     main = next(one for one in pod["status"]["containerStatuses"] if one["name"] == "main")
     spec = next(one for one in pod["spec"]["containers"] if one["name"] == "main")
@@ -81,19 +86,17 @@ def config_digest(management: Management) -> str:
     return str(manifest["config"]["digest"])
 
 
-def test_scope_workers_skips_the_control_plane_step_without_an_error(management: Management, workers: str) -> None:
+def test_scope_workers_skips_the_control_plane_step_without_an_error(run: Run) -> None:
     """The control-plane step is out of scope, so it must neither run nor fail."""
-    run = management.submit(workers, "--scope", "workers").ended()
     assert run.exit == 0
     assert {node["phase"] for node in run.nodes("control-plane")} == {"Skipped"}
 
 
-def test_steps_receive_the_cluster_specific_values_from_the_config_file(management: Management, workers: str) -> None:
+def test_steps_receive_the_cluster_specific_values_from_the_config_file(run: Run) -> None:
     """The Workflow's `workersTimeout` stays empty, whoever submits it.
 
     Each step, even the exit handler, reads the value from `siteValues`.
     """
-    run = management.submit(workers, "--scope", "workers", "--control-plane-timeout", "48m").ended()
     assert run.exit == 0
     (report,) = (node for node in run.nodes("report") if node["type"] == "Pod")
     told = {row["name"]: row["value"] for row in report["inputs"]["parameters"]}
@@ -136,6 +139,7 @@ def release(management: Management) -> None:
 
 
 @pytest.mark.parametrize("verb", ["stop", "terminate"])
+@pytest.mark.deep
 def test_workflow_ends_as_failed_after_argo_stop_or_argo_terminate(
     management: Management, rolling: str, verb: str
 ) -> None:

@@ -38,6 +38,7 @@ def renew(lab: Lab, nodes: list[str]) -> None:
     lab.management.apply(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
 
 
+@pytest.mark.deep
 def test_a_ready_node_whose_lease_is_not_renewed_holds_the_permit_until_it_is(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1})
     nodes = {each["metadata"]["name"]: each["status"]["nodeRef"]["name"] for each in lab.seen.machines}
