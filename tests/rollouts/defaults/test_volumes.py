@@ -1,0 +1,153 @@
+"""From rollout.yaml to the first permit: the promises of "Account for every volume" in docs/storage.md."""
+
+import pytest
+import yaml
+
+from tests.support.connect.sites import site
+from tests.support.connect.volumes import NFS, printed_lines
+from tests.support.plan.live import Live
+from tests.support.rollouts.harness import CP
+from tests.support.storage.cloudnativepg import World, on, serve
+
+pytestmark = pytest.mark.thorough
+
+RULE, DRIVER = "unguarded-volume", "driver.longhorn.io"
+ALL, LOCAL = {"allVolumes": True}, {"localVolumes": True}
+LONGHORN, UNKNOWN = {"csi": {"driver": DRIVER}}, {"csi": {"driver": "csi.example.org"}}
+CHECKS = [{"name": "copies", "prometheus": {"url": "https://prometheus.invalid", "query": "up == bool 1"}}]
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return serve(World([*CP, "w-1", "w-2"]), monkeypatch)
+
+
+@pytest.fixture
+def lab():
+    return Live("w", workers={"w": 1})
+
+
+def settings(preconditions=ALL, **keys):
+    values = site(preconditions=preconditions, **keys).parameters_of("default", "homelab")
+    return {name: values.get(name) for name in ("preconditions", "allVolumes", "volumes", "waive")}
+
+
+def attempt(lab, preconditions=ALL, seconds=60, **keys):
+    start = lab.rerun if lab.runs else lab.run
+    return start(seconds, until=lambda: lab.grants, **settings(preconditions, **keys))
+
+
+def assert_held(run, rule=RULE):
+    assert run.cluster.grants == []
+    assert run.exit is None
+    assert run.logged(rule)
+
+
+def test_unknown_driver_holds_until_the_printed_line_is_added(world, lab):
+    world.claim("data", UNKNOWN)
+    assert_held(attempt(lab))
+    (page,) = lab.urgent
+    line, key = printed_lines(page.text)[0]
+    attempt(lab, **{key: yaml.safe_load(line)})
+    assert lab.grants
+
+
+def test_earlier_config_only_warns_of_an_unknown_driver(world, lab):
+    world.claim("data", UNKNOWN)
+    assert attempt(lab, LOCAL).logged(RULE)
+    assert lab.grants
+
+
+def test_check_without_a_line_excuses_only_an_earlier_config(world, lab):
+    world.claim("data", LONGHORN)
+    assert_held(attempt(lab, LOCAL))
+    lab.check()
+    assert_held(attempt(lab))
+    assert attempt(lab, LOCAL).logged(RULE)
+    assert lab.grants
+
+
+def test_check_of_another_pool_excuses_nothing(world, lab):
+    world.claim("data", LONGHORN)
+    lab.check(pool="control-plane")
+    assert_held(attempt(lab, LOCAL))
+    lab.check(pool="workers/w")
+    attempt(lab, LOCAL)
+    assert lab.grants
+
+
+def test_line_for_one_class_leaves_the_other_classes_held(world, lab):
+    lines = []
+    for name in ("scratch", "orders"):
+        world.claim(name, LONGHORN | {"storageClassName": name})
+        lines.append({"storageClass": name, "data": "disposable"})
+    assert_held(attempt(lab, volumes=lines[:1]))
+    attempt(lab, volumes=lines)
+    assert lab.grants
+
+
+def test_line_for_a_class_precedes_that_of_its_driver(world, lab):
+    world.claim("data", LONGHORN | {"storageClassName": "orders"})
+    lines = [{"driver": DRIVER, "data": "disposable"}, {"storageClass": "orders", "check": "copies"}]
+    assert_held(attempt(lab, volumes=lines, checks=CHECKS))  # this run lacks the check
+    lab.check(name="copies")
+    attempt(lab, volumes=lines, checks=CHECKS)
+    assert lab.grants
+
+
+@pytest.mark.parametrize("server", ["w-1", "files.shop.svc"])
+def test_line_for_nfs_excludes_a_server_in_the_cluster(world, lab, server):
+    lines = [{"driver": "nfs", "data": "external"}]
+    world.claim("data", {"csi": {"driver": "nfs.csi.k8s.io", "volumeAttributes": {"server": server}}})
+    assert_held(attempt(lab, volumes=lines))
+    world.claim("data", NFS)
+    attempt(lab, volumes=lines)
+    assert lab.grants
+
+
+def test_pinned_replica_holds_its_machine_unless_it_is_disposable(world, lab):
+    world.claim("data", LONGHORN | on("w-1"))
+    assert_held(attempt(lab, volumes=[{"driver": DRIVER, "data": "external"}]), "local-volume")
+    assert_held(attempt(lab, ALL | {"waive": [f"{RULE}/{DRIVER}"]}), "local-volume")
+    attempt(lab, volumes=[{"driver": DRIVER, "data": "disposable"}])
+    assert lab.grants
+
+
+def test_waiver_covers_only_its_driver(world, lab):
+    world.claim("a", NFS)
+    world.claim("b", LONGHORN)
+    assert_held(attempt(lab, ALL | {"waive": [f"{RULE}/nfs"]}))
+    attempt(lab, ALL | {"waive": [f"{RULE}/nfs", f"{RULE}/{DRIVER}"]})
+    assert lab.grants
+
+
+def test_local_volume_of_a_later_pool_holds_the_first_machine_only_with_all_volumes(world, lab):
+    lab.commit("cp")
+    world.claim("data", {"local": {}} | on("w-1"))
+    assert_held(attempt(lab))
+    attempt(lab, LOCAL)
+    assert lab.grants
+
+
+def test_broken_machine_is_held_unless_the_driver_is_external(world, lab):
+    lab.break_node("w-1")
+    world.claim("data", UNKNOWN)
+    assert_held(attempt(lab, seconds=200))  # long enough to confirm that it is down
+    world.claim("data", {"csi": {"driver": "ebs.csi.aws.com"}})
+    attempt(lab, seconds=200)
+    assert lab.grants
+
+
+def test_volume_that_appears_after_the_first_machine_holds_the_second(world):
+    lab = Live("w", workers={"w": 2})
+    lab.on_removal("w-1", world.claim, "late", UNKNOWN)
+    assert lab.run(120, **settings()).logged(RULE)
+    assert lab.removed == ["w-1"]
+
+
+def test_unreadable_volumes_hold(lab, monkeypatch):
+    waived = ALL | {"waive": ["local-volume"]}
+    assert_held(attempt(lab, waived))
+    serve(World([*CP, "w-1"]), monkeypatch)
+    attempt(lab, waived)
+    assert lab.grants
