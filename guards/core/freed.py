@@ -42,6 +42,8 @@ class FreedHost:
     """The other Machines that were down when the checks allowed this one to go."""
     permitted: bool | None = None
     """Whether its Machine has left with a permit. None until it has begun to leave."""
+    marked: bool = False
+    """Whether its Machine was marked for maintenance when a run last saw it."""
     reboots: int = 0
     rebooted_at: datetime | None = None
     """When the latest reboot request was recorded."""

@@ -100,6 +100,8 @@ def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
     """Return how to reboot the host by hand. Only a permitted removal has passed the checks of the host's data."""
     is_expendable = host.permitted and not why_data_needs_it(poll, host)
     conditions = [] if is_expendable else [f"the data of {host.machine} exists elsewhere"]
+    if host.marked:
+        conditions.append("the work on the host is done")
     if host.stage is HostStage.LEFT:
         conditions.append("its Server has no BMC and is not in use")
     text = f"reset or reboot {host}, which lets Sidero erase all its disks"

@@ -26,6 +26,8 @@ def why_by_hand(poll: Poll, host: FreedHost) -> str:
         return f"no new Machine is to replace {host.machine}"
     if not host.permitted:
         return f"{host.machine} left without a permit"
+    if host.marked:
+        return f"{host.machine} was marked for maintenance"
     if not host.installation:
         return "no run identified it before the permit"
     if poll.memory.restored:
@@ -74,7 +76,9 @@ def why_no_more(host: FreedHost) -> str:
 def why_data_needs_it(poll: Poll, host: FreedHost) -> str:
     """Return why the host's disks may have become a last copy since its permit, or "" if nothing points to that."""
     failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
-    return f"{few(failed)} has failed since the permit, so its disks may hold the last copy" if failed else ""
+    if not failed:
+        return ""
+    return f"{few(failed)} has failed or was paused since the permit, so its disks may hold the last copy"
 
 
 def why_not_released(server: ServerState | None) -> str:

@@ -75,6 +75,8 @@ def with_departures(poll: Poll) -> Poll:
         owner = machines.get(host.machine)
         if host.permitted is None and (owner is None or is_departing(owner)):
             hosts[host.server] = replace(host, permitted=_left_with_a_permit(poll, host, owner))
+        if owner is not None:  # a mark cannot stop a deletion that has begun, but it can still save the disks
+            hosts[host.server] = replace(hosts[host.server], marked=bool(owner.maintenance_marks))
 
     occupied = {machine.server for machine in poll.snapshot.machines}
     for host in list(hosts.values()):
@@ -127,9 +129,10 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
 def machines_that_are_down(poll: Poll) -> list[str]:
     """Return the Machines that may hold data and whose Node is not known to be Ready, apart from those that leave."""
     down = []
-    for machine in others(poll.snapshot):
+    for machine in poll.snapshot.machines:
         has_served = bool(machine.node) and not machine.node_never_ready
-        if has_served and machine.node_ready is not Ready.TRUE and not is_departing(machine):
+        is_up = machine.node_ready is Ready.TRUE and not machine.paused  # a pause freezes the status
+        if has_served and not is_up and not is_departing(machine):
             down.append(machine.name)
     return down
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.shared.naming import SKIP_REMEDIATION
 from guards.simulator import faults
 from tests.rollouts.hosts.scenes import PARAMETERS, RESEND, SOON, Scene
 from tests.support.rollouts.homelab import BY_HAND, Homelab
@@ -73,3 +74,20 @@ def test_host_of_a_scale_down_is_not_blamed_while_a_successor_waits_for_its_own(
     lab.advance(3)
     lab.run(900, **PARAMETERS).succeeded()
     assert lab.urgent == []
+
+
+def test_host_is_not_rebooted_while_a_pause_hides_that_a_peer_has_failed():
+    lab = peer_fails_during_the_drain()
+    lab.on_removal("w-1", lab.after, 5, faults.pause, lab, "Machine", "cp-2")
+    lab.run(until=lambda: lab.seconds > lab.released_at + SOON)
+    assert lab.reboot_requests == {}
+
+
+def test_no_pod_reboots_the_host_of_a_machine_that_was_marked_during_its_drain():
+    lab = Scene()
+    lab.plan("w-1", drain=60)
+    lab.on_removal("w-1", lab.after, 10, faults.annotate, lab, "w-1", SKIP_REMEDIATION)
+    lab.when_released(lab.kill_pod, delay=5)
+    lab.run(until=lambda: lab.seconds > lab.released_at + RESEND + SOON)
+    assert lab.reboot_requests == {}
+    assert "was marked for maintenance" in lab.pages[0].text
