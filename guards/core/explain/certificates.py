@@ -40,7 +40,9 @@ def held_rotation(poll: Poll) -> Rotation | None:
     """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         has_dates = any(machine.certificates_expire_at for machine in poll.snapshot.machines_in(pool))
-        if has_dates and (is_held(poll.snapshot, pool) or is_paused(poll, pool)):
+        # Without its RolloutPermit, the binding rejects every removal.
+        lacks_permits = poll.snapshot.gate is not None and poll.snapshot.gate.missing
+        if has_dates and (is_held(poll.snapshot, pool) or lacks_permits or is_paused(poll, pool)):
             return _rotation(poll, pool)
     return None
 

@@ -11,6 +11,7 @@ from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, PATIENT, canary
 from tests.support.rollouts.watched import WatchedRun
+from tests.support.simulator import permit_edits
 
 pytestmark = pytest.mark.thorough
 
@@ -208,3 +209,9 @@ def test_exempt_control_plane_is_not_reported_as_held():
     lab = Expiring(SOON, "cp")
     lab.settings["exempt"] = "control-plane"
     assert lab.levels() == []
+
+
+def test_gate_that_lacks_its_rollout_permit_still_gives_the_date():
+    lab = Expiring(SOON, "cp")
+    permit_edits.delete(lab)
+    assert lab.levels() == ["warning"]
