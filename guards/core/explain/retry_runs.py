@@ -122,6 +122,8 @@ def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
     gate = gate_of(poll.snapshot)
     if gate.missing or poll.snapshot.cluster.hold is not None or poll.blocking_pauses:
         return False  # the run would be refused
+    if any(machine.maintenance_marks for machine in poll.snapshot.machines):
+        return False  # the maintenance may be why a check fails, and the retry would wait for its end
     if is_retried(poll, record):
         return False  # this run is the retry, so whatever holds it comes first
     if successor.node_ready is not Ready.TRUE:

@@ -166,3 +166,11 @@ def test_waiting_run_gives_up_its_slot_in_the_fleet_and_continues_later():
     run = lab.start(WatchedRun, queue=True, pollInterval="2m").execute(2 * HOUR)
     run.succeeded()
     assert len(run.waits) == 1
+
+
+def test_retry_neither_leads_nor_goes_while_another_machine_is_marked():
+    world = reverted()
+    mark(world.cluster, "a-2")
+    assert world.remedies()[0].loss == "nothing"
+    world.run("--machine a-3", seconds=300)
+    assert world.permitted == ["a-1"]

@@ -8,7 +8,8 @@ from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import Removal, could_go
+from guards.core.gate.machines.removals import Loss, Removal, could_go
+from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll, is_available
@@ -36,11 +37,13 @@ def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the marked machines that forbid this removal."""
     if not removal.machines:
         return []
-    # A marked member may be switched off at any moment, and etcd cannot spare a second one.
-    costs_a_vote = pool.scope is Scope.CONTROL_PLANE and not removal.only_unavailable
+    # A marked member may be switched off at any moment, and etcd cannot spare a second one. A degraded one may vote.
+    costs_a_vote = pool.scope is Scope.CONTROL_PLANE and removal.loss > Loss.BROKEN
     machines = []
     for machine in marked(poll.snapshot.machines):
         is_needed = costs_a_vote and machine.scope is Scope.CONTROL_PLANE
+        # A retry defers the failing checks, which alone would show that a drained host's copies are offline.
+        is_needed = is_needed or is_named_retry(poll, pool, removal)
         if is_needed or _may_take(removal, machine) or _may_be_off_unseen(poll, pool, machine):
             machines.append(machine)
     return machines
@@ -72,7 +75,7 @@ def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Find
     if machines := in_the_way(poll, pool, removal):
         finding = under_maintenance(poll, machines)
         only_rivals = not any(machine.paused or machine in removal.machines for machine in machines)
-        if pool.scope is Scope.WORKERS and only_rivals:
+        if pool.scope is Scope.WORKERS and only_rivals and not is_named_retry(poll, pool, removal):
             finding = _with_way_around(poll, finding, removal, machines)
         yield finding
     for machine in could_go(poll, pool, removal):

@@ -16,6 +16,7 @@ CASES = {
     "worker-of-another-set": ({"w": "old old new"}, "w-3", MARKED, None),
     "other-member": ({"cp": OLD}, "cp-3", MARKED, "maintenance"),
     "peer-of-a-broken-member": ({"cp": BROKEN}, "cp-3", MARKED, None),
+    "peer-of-a-degraded-member": ({"cp": "old+degraded old old"}, "cp-3", MARKED, "maintenance"),
     "paused-worker": (MEMBERS_ONLY, "w-1", PAUSED, None),
     "paused-worker-in-a-shared-budget": (MEMBERS_ONLY | {"budgetScope": "cluster"}, "w-1", PAUSED, "maintenance"),
     "down-by-a-status-from-before-its-pause": ({"w": BROKEN}, "w-1", RESUMED, "paused"),
