@@ -40,13 +40,17 @@ def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
     policy, result = Policy.of(context.parameters), context.once(_unguarded)
     if isinstance(result, str):
         # Giving up the node-local volumes does not give up the others.
-        only_others = policy.all_volumes and is_waived(policy.waivers, "local-volume", pool.name)
+        needs_a_read = policy.all_volumes or context.kept.get((RULE, pool.uid))
+        only_others = needs_a_read and is_waived(policy.waivers, "local-volume", pool.name)
         yield from _outcomes(context, pool, RULE if only_others else "local-volume", result)
         return
     # What would hold a later pool holds this one too, so that the run waits before its first machine.
     pools = [key_of(other) for other in (pool, *context.once(_rolling))]
+    context.kept[RULE, pool.uid] = False
     for question in context.once(_questions):
         is_held = holds(question, policy, pools)
+        if is_held and not is_waived(policy.waivers, RULE, question.name):
+            context.kept[RULE, pool.uid] = True  # so that a read that fails later does not end the hold
         if is_held or _reports_for_the_cluster(context, pool):
             yield Outcome(
                 RULE,
@@ -121,7 +125,8 @@ def _reports_for_the_cluster(context: Context, pool: Pool) -> bool:
 
 
 def _rolling(context: Context) -> list[Pool]:
-    return [pool for pool in pools_to_replace(context.snapshot) if context.parameters.covers(pool.scope)]
+    pools = pools_to_replace(context.snapshot)
+    return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]
 
 
 def _unguarded(context: Context) -> Unguarded | str:

@@ -11,7 +11,9 @@ from guards.storage.unguarded.drivers import Place
 
 def cause(question: Question) -> str:
     """It has no count, which would change while the cause lasts."""
-    if question.is_node_local or question.backend.place is Place.MACHINES:
+    if question.is_unplaced:
+        place = "keep their data on a machine that cannot be identified"
+    elif question.is_node_local or question.backend.place is Place.MACHINES:
         place = "keep their data on the machines"
     else:
         place = "may keep their data on the machines"
@@ -23,6 +25,8 @@ def answers(question: Question, policy: Policy) -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
     backend, selector = question.backend, question.selector
     remedies = []
+    if question.is_unplaced:
+        remedies.append(safe("bring back the Node or the pod of each such claim, or delete a claim whose data is gone"))
     if backend.kind:
         remedies.append(safe(_entry(backend.kind, backend.namespace)))
     elif question.is_node_local and all(entry.kind is not StorageKind.CLOUDNATIVEPG for entry in policy.entries):
@@ -39,7 +43,7 @@ def answers(question: Question, policy: Policy) -> tuple[Remedy, ...]:
 
 
 def _can_be_external(question: Question) -> bool:
-    if question.is_node_local:
+    if question.is_node_local or question.is_unplaced:
         return False
     # Rook and LINSTOR can both be mere clients of storage hosts elsewhere.
     return question.backend.place is Place.UNKNOWN or question.backend.kind in (StorageKind.ROOK, StorageKind.LINSTOR)

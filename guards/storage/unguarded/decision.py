@@ -52,6 +52,13 @@ class BoundVolume:
     backend: Backend
     nodes: frozenset[str] = frozenset()
     """The Nodes that have a node-local volume. Empty for any other volume."""
+    is_located: bool = False
+    """Whether one of those Nodes exists. Otherwise `nodes` is a guess, and any machine may have the data."""
+
+    @property
+    def is_unplaced(self) -> bool:
+        """Whether it is on a single machine, but nothing shows on which."""
+        return (self.volume.is_path or bool(self.nodes)) and not (self.is_located or self.backend.replicates)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,13 +71,21 @@ class Question:
 
     @property
     def name(self) -> str:
-        """The name by which it is waived."""
+        """The name by which it is waived. A waiver for some volumes of a driver must not match the others."""
         driver, storage_class = self.selector
-        return storage_class or driver or ""
+        if self.is_node_local:
+            return storage_class or f"{driver}/node-local"
+        if self.is_unplaced:
+            return f"{storage_class or driver}/unplaced"
+        return driver or ""
 
     @property
     def is_node_local(self) -> bool:
-        return bool(self.volumes[0].nodes)
+        return self.volumes[0].is_located
+
+    @property
+    def is_unplaced(self) -> bool:
+        return self.volumes[0].is_unplaced
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +98,7 @@ class Unguarded:
         """Return the node-local volumes for which none of these questions holds the run already."""
         asked: set[str] = set()
         for question in questions:
-            if not is_waived(policy.waivers, RULE, question.name):
+            if policy.all_volumes and not is_waived(policy.waivers, RULE, question.name):
                 asked.update(bound.volume.name for bound in question.volumes)
         return [bound for bound in self.local if bound.volume.name not in asked]
 
@@ -91,7 +106,7 @@ class Unguarded:
 def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str]) -> Unguarded:
     """Sort the volumes. `covered` has the claims whose node-local volumes a `storage` entry looks after."""
     declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
-    groups: dict[tuple[Selector, str], list[BoundVolume]] = {}
+    groups: dict[tuple[Selector, str, bool], list[BoundVolume]] = {}
     local = []
     for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
         declaration = _declaration_for(bound, declarations, policy)
@@ -99,13 +114,15 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
             if bound.volume.claim in covered or _releases_its_machine(bound, declaration):
                 continue
             local.append(bound)
-            # Without `allVolumes`, it holds only its machine. A waiver states that it may be lost.
-            if not policy.all_volumes or is_waived(policy.waivers, "local-volume", bound.volume.claim):
-                continue
+            may_have_moved = bound.backend.replicates and not bound.is_located
+            if not (policy.all_volumes or may_have_moved):
+                continue  # it holds only its machine
+            if is_waived(policy.waivers, "local-volume", bound.volume.claim):
+                continue  # it may be lost
         if declaration or bound.backend.place is Place.EXTERNAL or _has_entry(bound.backend, policy):
             continue
-        groups.setdefault((_selector(bound), bound.backend.namespace), []).append(bound)
-    questions = [_question(selector, members) for (selector, _), members in groups.items()]
+        groups.setdefault((_selector(bound), bound.backend.namespace, bound.is_located), []).append(bound)
+    questions = [_question(selector, members) for (selector, _, _), members in groups.items()]
     return Unguarded(tuple(sorted(questions, key=lambda question: question.name)), tuple(local))
 
 
@@ -126,7 +143,7 @@ def _selector(bound: BoundVolume) -> Selector:
     A driver that spreads data protects all its classes alike. Node-local data depends on the application, so its line
     is narrower.
     """
-    if not bound.nodes:
+    if not (bound.is_located or bound.is_unplaced):
         return bound.backend.driver, None
     if bound.volume.storage_class:
         return None, bound.volume.storage_class
@@ -158,9 +175,9 @@ def _releases_its_machine(bound: BoundVolume, declaration: Declaration | None) -
         return False
     if declaration.data is Data.DISPOSABLE or declaration.storage_class is not None:
         return True
-    # Longhorn and LINSTOR pin a volume that has one replica. It is healthy until its machine is wiped, so a line about
+    # A storage system may pin a volume that has one replica. It is healthy until its machine is wiped, so a line about
     # the whole system does not speak for it.
-    return bound.backend.kind is None
+    return not bound.backend.replicates
 
 
 def _has_entry(backend: Backend, policy: Policy) -> bool:

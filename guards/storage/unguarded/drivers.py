@@ -14,9 +14,11 @@ NFS_IN_CLUSTER = "nfs-in-cluster"
 """Has its own name, so that a line about a file server elsewhere does not cover it."""
 
 _WITH_AN_ENTRY = {"driver.longhorn.io": StorageKind.LONGHORN, "linstor.csi.linbit.com": StorageKind.LINSTOR}
-_ON_THE_MACHINES = frozenset({
+_REPLICATING = frozenset({
     "io.openebs.csi-mayastor", "cstor.csi.openebs.io", "jiva.csi.openebs.io", "pxd.portworx.com", "portworxVolume",
     "csi.storageos.com", "storageos", "lvm.hwameistor.io", "replicated.csi.storage.deckhouse.io", "robin",
+})  # fmt: skip
+_ON_THE_MACHINES = _REPLICATING | frozenset({
     "topolvm.io", "topolvm.cybozu.com", "local.csi.openebs.io", "zfs.csi.openebs.io", "directpv-min-io",
 })  # fmt: skip
 _EXTERNAL = frozenset({
@@ -51,18 +53,31 @@ class Backend:
     namespace: str = ""
     """The namespace of that entry. Only Rook's volumes show it; the others have the default."""
 
+    @property
+    def replicates(self) -> bool:
+        """Whether it is known to spread data over several machines."""
+        return self.kind is not None or self.driver in _REPLICATING
+
+
+@dataclass(frozen=True, slots=True)
+class Cephs:
+    """Where the Cephs behind Rook's drivers are."""
+
+    external: Set[str] = frozenset()
+    """The namespaces whose CephCluster only stands for a Ceph elsewhere."""
+    others: Place = Place.MACHINES
+
 
 def is_ceph(source: Source) -> bool:
     return _CEPH.fullmatch(source.driver) is not None
 
 
-def backend_of(source: Source, node_addresses: Set[str], external_cephs: Set[str]) -> Backend:
-    """`external_cephs` has the namespaces whose CephCluster only stands for a Ceph elsewhere."""
+def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backend:
     driver = source.driver
     if kind := _WITH_AN_ENTRY.get(driver):
         return Backend(driver, Place.MACHINES, kind, NAMESPACES[kind])
     if match := _CEPH.fullmatch(driver):
-        return _ceph(source, match[1] or "", external_cephs)
+        return _ceph(source, match[1] or "", cephs)
     if driver in (NFS, "nfs.csi.k8s.io"):
         return _nfs(source, node_addresses)
     if driver in _ON_THE_MACHINES:
@@ -70,14 +85,14 @@ def backend_of(source: Source, node_addresses: Set[str], external_cephs: Set[str
     return Backend(driver, Place.EXTERNAL if driver in _EXTERNAL else Place.UNKNOWN)
 
 
-def _ceph(source: Source, prefix: str, external_cephs: Set[str]) -> Backend:
+def _ceph(source: Source, prefix: str, cephs: Cephs) -> Backend:
     """The prefix is the namespace of Rook's operator, which can serve several CephClusters, so it is the last guess."""
     # Rook's cluster ID is the CephCluster's namespace, except for a RADOS namespace or a subvolume group.
     named = "" if _GENERATED_ID.fullmatch(source.cluster_id) else source.cluster_id
     if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
         return Backend(source.driver, Place.UNKNOWN, StorageKind.ROOK if named else None, named)
     namespace = named or source.secret_namespace or prefix
-    place = Place.EXTERNAL if namespace in external_cephs else Place.MACHINES
+    place = Place.EXTERNAL if namespace in cephs.external else cephs.others
     return Backend(source.driver, place, StorageKind.ROOK, namespace)
 
 

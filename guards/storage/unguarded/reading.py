@@ -5,10 +5,11 @@ from collections.abc import Set
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import flag, text
-from guards.storage.rook.objects import CEPH_CLUSTER
+from guards.storage.rook.objects import CEPH_CLUSTER, MONITORS, OSDS
+from guards.storage.rook.operator import OPERATOR
 from guards.storage.unguarded.decision import BoundVolume, Policy, Unguarded, unguarded
-from guards.storage.unguarded.drivers import backend_of, is_ceph
-from guards.storage.volumes import NODE, VOLUME, ephemeral_claims, nodes_by_volume, read_node, read_volume
+from guards.storage.unguarded.drivers import Cephs, Place, backend_of, is_ceph
+from guards.storage.volumes import NODE, POD, VOLUME, ephemeral_claims, nodes_by_volume, read_node, read_volume
 
 
 def read_unguarded(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
@@ -29,21 +30,32 @@ def _bound_volumes(reader: Client) -> list[BoundVolume]:
     addresses: set[str] = set()
     for node in nodes:
         addresses.update((node.name, *node.addresses))
-    external_cephs = _external_cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else set()
+    cephs = _cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else Cephs()
     placed = nodes_by_volume(reader, volumes, nodes)
-    return [
-        BoundVolume(volume, backend_of(volume.source, addresses, external_cephs), frozenset(placed[volume.name]))
-        for volume in volumes
-    ]
+    names = {node.name for node in nodes}
+    bound = []
+    for volume in volumes:
+        backend, pinned = backend_of(volume.source, addresses, cephs), frozenset(placed[volume.name])
+        bound.append(BoundVolume(volume, backend, pinned, is_located=bool(pinned & names)))
+    return bound
 
 
-def _external_cephs(reader: Client) -> set[str]:
+def _cephs(reader: Client) -> Cephs:
     try:
         clusters = reader.list(CEPH_CLUSTER, "", "", dict)
-    except (Forbidden, NotServed):  # an earlier `connect` did not grant it; no Ceph then counts as external
-        return set()
+    except NotServed:
+        return Cephs()
+    except Forbidden:  # an earlier `connect` did not grant it
+        return Cephs(others=Place.UNKNOWN) if _rook_runs_no_ceph(reader) else Cephs()
     external, internal = set[str](), set[str]()
     for cluster in clusters:
         namespaces = external if flag(cluster, "spec", "external", "enable") else internal
         namespaces.add(text(cluster, "metadata", "namespace"))
-    return external - internal
+    return Cephs(external - internal)
+
+
+def _rook_runs_no_ceph(reader: Client) -> bool:
+    """The operator's pod shows that Rook is in service, and has the labels that are expected here."""
+    if any(reader.list(POD, "", labels, bool) for labels in (MONITORS, OSDS)):
+        return False
+    return bool(reader.list(POD, "", OPERATOR, bool))

@@ -9,10 +9,10 @@ from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from guards.shared.volumes import Data, Declaration, encode_volumes
 from guards.shared.workload_access import LOCAL_VOLUMES
-from guards.storage.unguarded.decision import Policy
+from guards.storage.unguarded.decision import Policy, holds
 from guards.storage.unguarded.reading import read_unguarded
 from guards.storage.volumes import Term
-from tests.guards.probes.test_volumes import HOLDS, IN_PLACE, NEVER_READY, NODES, evaluated, held
+from tests.guards.probes.test_volumes import HOLDS, IN_PLACE, NEVER_READY, NODES, evaluated, held, prober
 from tests.support.gate.objections import against
 from tests.support.gate.polls import OLD, cases, machine_of, make_poll
 from tests.support.gate.preconditions import permitted
@@ -66,7 +66,6 @@ UNKNOWN = {
     "nfs": NFS,
     "iscsi": {"capacity": {"storage": "1Gi"}, "iscsi": {}},
     "rbd": {"rbd": {}},
-    "hostPath": {"hostPath": {}},
     "vendor/flex": {"flexVolume": {"driver": "vendor/flex"}},
 }
 
@@ -221,9 +220,10 @@ def test_a_node_local_volume_that_the_rollout_does_not_reach_holds_only_its_mach
     assert [wait.key for wait in held(probed(cp="new new new new", **ALL))] == ["local-volume/db/data"]
 
 
-def test_a_check_for_a_whole_system_does_not_give_up_its_single_replicas(world):
-    world.claim("data", csi(LINSTOR) | on("node-w-1"))
-    assert waits(Declaration(LINSTOR, check="copies"), checks=encode([check()]), **ALL) == ["local-volume/db/data"]
+@pytest.mark.parametrize("driver", [LINSTOR, "io.openebs.csi-mayastor"])
+def test_a_check_for_a_whole_system_does_not_give_up_its_single_replicas(world, driver):
+    world.claim("data", csi(driver) | on("node-w-1"))
+    assert waits(Declaration(driver, check="copies"), checks=encode([check()]), **ALL) == ["local-volume/db/data"]
 
 
 def test_volumes_that_cannot_be_listed_hold_even_if_the_local_ones_are_waived():
@@ -247,3 +247,57 @@ def test_the_work_does_not_grow_with_volumes_times_nodes(monkeypatch):
     monkeypatch.setattr(Term, "selects", lambda term, node: compared.append(node) or selects(term, node))
     assert [len(question.volumes) for question in questions(world)] == [1000]
     assert len(compared) <= 1000
+
+
+@pytest.mark.parametrize("source", [LOCAL | on("no-such-node"), LOCAL], ids=["unmatched affinity", "not mounted"])
+def test_a_volume_on_an_unknown_machine_holds_a_new_config_despite_the_waiver_for_its_class(world, source):
+    world.claim("a", LOCAL | on("node-w-3"))
+    world.claim("b", source)
+    assert waits(waive=f"{RULE}/fast", **ALL) == [f"{RULE}/fast/unplaced"]
+    assert waits() == []
+
+
+def test_a_replicated_volume_with_an_outdated_affinity_holds_an_earlier_config_too(world):
+    world.claim("data", csi(LINSTOR) | on("no-such-node"))
+    assert waits() == [f"{RULE}/{LINSTOR}"]
+
+
+def test_a_single_replica_holds_the_machine_of_its_deleted_node_although_its_system_only_warns(world):
+    world.claim("data", csi(LINSTOR) | on("node-w-1"))
+    world.wipe("node-w-1")
+    assert waits(checks=encode([check()])) == ["local-volume/db/data"]
+
+
+def test_the_line_for_an_idle_path_covers_no_other_class(world):
+    world.claim("idle", {"hostPath": {}})
+    (question,) = questions(world)
+    world.claim("data", {"hostPath": {}, "storageClassName": "local-path"} | on("node-w-1"))
+    assert waits(Declaration(*question.selector, Data.DISPOSABLE), **ALL) == [f"{RULE}/local-path"]
+
+
+def test_the_waiver_for_pinned_volumes_without_a_class_does_not_cover_their_whole_driver(world):
+    world.claim("pinned", csi(LINSTOR) | on("node-w-3"))
+    (waiver,) = waits(**ALL)
+    world.claim("spread", csi(LINSTOR))
+    assert waits(waive=waiver, **ALL) == [f"{RULE}/{LINSTOR}"]
+
+
+@pytest.mark.parametrize(("source", "is_held"), [(csi(LONGHORN), True), (NFS, False)])
+def test_a_failed_read_ends_no_hold_of_an_earlier_config_that_waives_local_volumes(world, monkeypatch, source, is_held):
+    world.claim("data", source)
+    poll = make_poll(preconditions="localVolumes", w=OLD, waive="local-volume/*")
+    of_the_pod = prober(poll)
+    of_the_pod.with_results(poll.snapshot)
+    monkeypatch.setattr("guards.probes.volumes.from_workload", lambda *_: "no result within 4s")
+    assert bool(held(replace(poll, snapshot=of_the_pod.with_results(poll.snapshot, fresh=True)))) == is_held
+
+
+@pytest.mark.parametrize(
+    ("pods", "is_held"), [("operator", False), ("operator mon", True), ("operator osd", True), ("", True)]
+)
+def test_without_the_right_to_list_ceph_clusters_the_pods_decide_for_an_earlier_config(world, pods, is_held):
+    world.claim("data", csi(ROOK))
+    for name in pods.split():
+        world.add("pods", name, "rook-ceph", {"labels": {"app": f"rook-ceph-{name}"}})
+    (question,) = questions(world)
+    assert holds(question, Policy(local_volumes=True), ["workers/w"]) == is_held

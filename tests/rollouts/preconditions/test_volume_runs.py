@@ -8,6 +8,7 @@ import pytest
 from guards.kube.access import LEASE
 from guards.kube.lease.annotations import lease_state_of
 from guards.shared.naming import lease_name
+from guards.simulator import faults
 from tests.support.gate.polls import make_poll
 from tests.support.hooks.argo import BEFORE
 from tests.support.plan.live import Live
@@ -100,3 +101,12 @@ def test_a_storage_system_that_appears_during_the_before_hook_prevents_the_permi
     lab.run(600, **ON)
     assert len(lab.called(BEFORE)) == 1
     assert lab.grants == []
+
+
+def test_a_paused_pool_without_a_check_does_not_hold_an_earlier_config(monkeypatch):
+    with_volumes(monkeypatch).claim("data", LONGHORN)
+    lab = Live("a", "b", workers={"a": 1, "b": 1})
+    lab.check(pool="workers/a")
+    faults.pause(lab, "MachineDeployment", "b")
+    lab.run(200, **ON)
+    assert lab.removed == ["a-1"]

@@ -144,7 +144,9 @@ class Account:
         self._require("list", kind, namespace)
         found = (item for (plural, _), item in self.world.objects.items() if plural == kind.plural)
         found = (item for item in found if namespace in ("", item["metadata"].get("namespace")))
-        return [read(deepcopy(item)) for item in found if not labels or labels in item["metadata"].get("labels", {})]
+        key, _, value = labels.partition("=")
+        found = (item for item in found if not key or key in item["metadata"].get("labels", {}))
+        return [read(deepcopy(item)) for item in found if not value or item["metadata"]["labels"][key] == value]
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
         self._require("delete", kind, namespace)
