@@ -33,7 +33,7 @@ class Waiting(Scene, WithAnOperator):
 
     def _list_as_a_person(self, kind, *rest) -> list:
         self.by_person = True
-        return [] if kind.name == "Node" else self.list(kind, *rest)
+        return [] if kind.name in ("Node", "Deployment") else self.list(kind, *rest)
 
     def screen(self, verb: str) -> str:
         self.find("Workflow", self.runs[-1].name).labels = run_metadata("homelab", "default", "all")["labels"]
