@@ -108,7 +108,7 @@ def test_line_for_nfs_excludes_a_server_in_the_cluster(world, lab, server):
 def test_pinned_replica_holds_its_machine_unless_it_is_disposable(world, lab):
     world.claim("data", LONGHORN | on("w-1"))
     assert_held(attempt(lab, volumes=[{"driver": DRIVER, "data": "external"}]), "local-volume")
-    assert_held(attempt(lab, ALL | {"waive": [f"{RULE}/{DRIVER}"]}), "local-volume")
+    assert_held(attempt(lab, ALL | {"waive": [f"{RULE}/{DRIVER}/node-local"]}), "local-volume")
     attempt(lab, volumes=[{"driver": DRIVER, "data": "disposable"}])
     assert lab.grants
 
