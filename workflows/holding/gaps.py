@@ -92,7 +92,11 @@ def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
 def _of_control_plane(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
     possible = pool.providers or (registry.OTHER,)
     for provider in evidence.configured:
-        if provider not in possible:
+        if provider in possible:
+            continue
+        if evidence.configured[0] in possible:  # the config file has been corrected since
+            yield Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
+        else:
             cause = f"its provider is {' or '.join(possible)}, but controlPlaneProvider is {provider}"
             yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(possible)} {_APPLY}")
     if not pool.providers:

@@ -8,9 +8,11 @@ from guards.core.wording import few
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import NotFound
+from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import items, text
 from guards.shared.cli_hints import cli_hint
+from workflows.doctor.checks.providers import control_plane_gap
+from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import BINDING, EVERYWHERE
 from workflows.install import objects
 from workflows.install.objects import Reference
@@ -74,14 +76,36 @@ def require_rest(client: Client, site: Site, cluster: Cluster) -> None:
         raise Problem(Exit.REFUSED, "\n  ".join([f"{cause}:", *reasons]) + f"\nNext: {advice}")
 
 
-def require_safe_apply(client: Client, site: Site) -> list[str]:
-    """Raise Problem if applying `site` could release a held machine. Return a warning for each gate that it ends."""
+def require_safe_apply(client: Client, facts: Facts) -> list[str]:
+    """Raise Problem if the config file could release a held machine. Return a warning for each gate that it ends."""
+    site = facts.site
     now, warnings = gated(client, site), []
     for cluster in site.clusters:
-        if (cluster.namespace, cluster.name) in now and not site.enforces(cluster):
+        if (cluster.namespace, cluster.name) not in now:
+            continue
+        if site.enforces(cluster):
+            _require_held_control_plane(client, facts, cluster)
+        else:
             require_rest(client, site, cluster)
             warnings.append(f"warning: {cluster.namespace}/{cluster.name} is gated now, and will no longer be")
     return warnings
+
+
+def _require_held_control_plane(client: Client, facts: Facts, cluster: Cluster) -> None:
+    """Raise Problem if a wrong key would end the gate of a control plane while its cluster is not at rest."""
+    try:
+        gap = control_plane_gap(facts, cluster, applied=False)
+    except KubeError:  # the description of the config file says that this is unknown
+        return
+    if gap is None or not gap.is_fault:
+        return
+    situation = reader(client, target(facts.site, cluster)).poll()
+    if any(existing.pool.scope is gap.pool.scope for existing in situation.gaps):  # it is not held now either
+        return
+    if reasons := held_changes(situation.poll.snapshot):
+        cause = f"with this config file, {gap}. {cluster.namespace}/{cluster.name} is not at rest"
+        lines = "\n  ".join([f"{cause}, so its machines could go at once:", *reasons])
+        raise Problem(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix}")
 
 
 def target(site: Site, cluster: Cluster) -> Target:

@@ -14,6 +14,7 @@ from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import Check, examine
 from workflows.doctor.checks.programs import ARGO_RELEASES
 from workflows.doctor.collect import look, read
+from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Mark, Row
 from workflows.holding.deployments import dotted
 from workflows.init import event_bus, found
@@ -47,8 +48,9 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     controllers = found.deployments(client)
     chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
     site, root = chosen.site, asked.path.parent
-    of_prerequisites = _require_supported_versions(client, site, asked.path)
-    of_gates = gates.require_safe_apply(client, site)
+    facts = read(client, site)
+    of_prerequisites = _require_supported_versions(facts, asked.path)
+    of_gates = gates.require_safe_apply(client, facts)
     _require_own_trigger(client, site)
     of_template = _require_own_template(client, site, asked.path)
     exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
@@ -69,9 +71,9 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     return Setup(site, steps, notes)
 
 
-def _require_supported_versions(client: Client, site: Site, path: Path) -> list[str]:
+def _require_supported_versions(facts: Facts, path: Path) -> list[str]:
     """Refuse a controller that is too old. Return a note for whatever else `doctor` can find beforehand."""
-    unmet = prerequisites.unmet(read(client, site))
+    site, unmet = facts.site, prerequisites.unmet(facts)
     if unmet.is_unsupported:
         steps = prerequisites.in_order(site, unmet.upgrades, "Repeat this command.")
         raise Problem(

@@ -14,7 +14,7 @@ from tests.support.cli.fakeapi import kubeconfig, status
 from tests.support.cli.installation import Installation
 from tests.support.plan.enforced import GATED, change
 from tests.support.verify.topology import item
-from tests.support.verify.trees import CLUSTER, newer, said, written
+from tests.support.verify.trees import CLUSTER, committed, newer, said, written
 from workflows.holding.policy import read_policy
 from workflows.manifests.admission import policy
 from workflows.manifests.admission.by_cluster import GatedDelete
@@ -232,3 +232,43 @@ def test_config_file_must_name_the_provider_of_the_manifests(tmp_path, kind, ver
         "cp.yaml": item(reference["apiVersion"], kind, "cp", "{}"),
     }
     assert (("gate", "error") in said(written(tmp_path, tree))) is fails
+
+
+def test_corrected_config_file_only_needs_an_export(run, folder):
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(config(**KUBEADM)))
+    run("export")
+    written(folder, {"rollout.yaml": yaml.safe_dump(config()), "all.yaml": CLUSTER})
+    output = run("verify", ".").stdout
+    assert "exported for kubeadm" in output
+    assert "set controlPlaneProvider" not in output
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_pending", "is_refused"),
+    [
+        (RIGHT, {}, True, True),
+        (RIGHT, KUBEADM, True, True),
+        (RIGHT, {}, False, False),
+        (KUBEADM, KUBEADM, True, False),
+        (KUBEADM, RIGHT, True, False),
+    ],
+    ids=["no provider", "no account", "at rest", "open already", "correction"],
+)
+def test_install_does_not_release_a_held_control_plane(run, installed, folder, before, after, is_pending, is_refused):
+    world = installed("kubeadm", **before).simulation
+    if is_pending:
+        world.change("homelab-cp", config="2")
+        world.advance(300)
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(config(**after)))
+    result = run("install", "--no-apply", "--no-connect", "--no-sync-period", "--yes")
+    assert result.exit_code == (Exit.REFUSED if is_refused else Exit.DONE), result.output
+    assert (folder / "overlay").exists() is not is_refused
+
+
+@pytest.mark.parametrize("enforce", [False, True])
+def test_plan_of_commits_says_that_watch_mode_holds_nothing(run, folder, enforce):
+    written(folder, {"rollout.yaml": yaml.safe_dump(config(enforce=enforce)), "lab/all.yaml": CLUSTER})
+    run("export")
+    committed(folder)
+    written(folder, newer("cp"))
+    assert ("nothing holds it" in run("plan", "--git", "HEAD").stdout) is not enforce
