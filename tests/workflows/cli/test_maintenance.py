@@ -41,3 +41,10 @@ def test_override_warns_of_the_mark(lab):
     lab.commit(FIRST)
     name = switch_off(lab, FIRST, SKIP_REMEDIATION)
     assert "[maintenance]" in lab.cli("gate", "open", "--machine", name, "--reason", "x", "--dry-run").output
+
+
+def test_marked_machine_is_neither_stalled_nor_being_replaced(lab):
+    lab.commit(FIRST)
+    switch_off(lab, FIRST, SKIP_REMEDIATION)
+    assert "stalled" not in lab.cli("status").stdout
+    assert lab.document("plan")["pools"][0]["underWay"] == []
