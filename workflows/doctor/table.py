@@ -32,8 +32,9 @@ def lines(findings: Findings, width: int) -> Iterator[Line]:
         yield from ((MARGIN + line, COLOURS[row.mark]) for line in more)
         if row.mark is not Mark.GOOD:
             yield from ((MARGIN + line, "") for line in _wrapped(f"expected: {check.expected}", width))
-            command = program.as_typed(next_command(check, row))
-            yield MARGIN[: max(4, width - len(command))] + command, "cyan"
+            steps = program.as_typed(next_command(check, row)).split("\n")
+            margin = MARGIN[: max(4, width - max(map(len, steps)))]
+            yield from ((margin + step, "cyan") for step in steps)
 
 
 def _wrapped(text: str, width: int) -> list[str]:

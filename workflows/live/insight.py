@@ -84,6 +84,8 @@ class Insight(BaseModel):
     """The lines that `explain` prints instead of `what`."""
     cause: str = Field(default="", exclude=True)
     """`what` without its advice. Empty if it has none."""
+    choices: tuple[str, ...] = Field(default=(), exclude=True)
+    """Alternatives that a terminal lists below `cause`, in place of the advice in `what`."""
     key: str = Field(default="", exclude=True)
     """What tells it from the rule's other notices while its text changes. Empty if its headline does."""
     routine: bool = Field(default=False, exclude=True)

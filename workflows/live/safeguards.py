@@ -1,15 +1,17 @@
 """Which of the safeguards that `install` turns on are off, and which volumes nothing accounts for."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
-from guards.core.gate.conditions.preconditions import is_ignored
+from guards.core.gate.conditions.preconditions import is_ignored, pools_to_replace
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.outcomes import Status
+from guards.core.outcomes import Outcome, Status
 from guards.core.verdict import Finding
 from guards.kube.capi.control_planes import registry
 from guards.kube.fields import label
 from guards.kube.ports import ManagementCluster
 from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.remedies import safe
 from guards.shared.storage import parse_storage
 from guards.shared.strict import STEP_LABEL
 from workflows.live.base_document import Document
@@ -55,6 +57,38 @@ def safeguards(situation: Situation) -> Safeguards | None:
 
 def unaccounted_volumes(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
     """Yield the questions about volumes that the next run would ask. An active run reports its own."""
+    for outcome in _volume_outcomes(cluster, situation, every_pool=True):
+        if outcome.status is Status.UNKNOWN:
+            yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.text}")
+        elif outcome.rule == "unguarded-volume":
+            yield volume_question(Level.WARNING, outcome)
+
+
+def holding_volumes(cluster: ManagementCluster, situation: Situation) -> list[Insight]:
+    """Return the questions at which the next run would wait. `explain` must not advise that run before them."""
+    questions = []
+    # A pending rollout does not wait for the node-local volumes of other machines.
+    for outcome in _volume_outcomes(cluster, situation, every_pool=not pools_to_replace(situation.poll.snapshot)):
+        if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
+            questions.append(outcome)
+    if questions:
+        apply = safe("once rollout.yaml has your answer, apply it", "capi-rollout install")
+        questions[-1] = replace(questions[-1], remedies=(*questions[-1].remedies, apply))
+    return [volume_question(Level.WARNING, question) for question in questions]
+
+
+def volume_question(level: Level, outcome: Outcome) -> Insight:
+    effect = "Runs wait before the first machine" if outcome.status is Status.FAILED else "Runs do not wait for that"
+    return notice(
+        level,
+        Finding(outcome.rule, outcome.text, remedies=outcome.remedies, key=outcome.name),
+        headline="Nothing in rollout.yaml accounts for some volumes",
+        impact=f"{effect}. Add one line to rollout.yaml, and repeat `install`.",
+        choices=tuple(remedy.text for remedy in outcome.remedies),
+    )
+
+
+def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_pool: bool) -> Iterator[Outcome]:
     from guards.probes.context import Tools
     from guards.probes.prober import Prober
     from workflows.live.checks import secrets_in
@@ -64,12 +98,7 @@ def unaccounted_volumes(cluster: ManagementCluster, situation: Situation) -> Ite
     if situation.live or not situation.mode.from_template or not is_enabled:
         return
     tools = Tools(secrets=secrets_in(cluster, situation.namespace))
-    prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, every_pool=True)
+    prober = Prober(cluster, poll.parameters, (Probe.LOCAL_VOLUMES,), tools, every_pool=every_pool)
     outcomes = prober.with_results(poll.snapshot).probed.outcomes[Probe.LOCAL_VOLUMES]
     distinct = {outcome.text: outcome for outcome in outcomes if not is_ignored(poll, outcome)}  # each pool has them
-    for outcome in distinct.values():
-        if outcome.status is Status.UNKNOWN:
-            yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.text}")
-        elif outcome.rule == "unguarded-volume":
-            impact = "Runs wait for an answer." if outcome.status is Status.FAILED else "Runs do not wait for that."
-            yield notice(Level.WARNING, Finding(outcome.rule, outcome.text, remedies=outcome.remedies), impact=impact)
+    yield from distinct.values()

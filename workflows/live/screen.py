@@ -143,8 +143,11 @@ def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -
 
 def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[Styled]:
     mark, style = MARKS[insight.level]
-    what = printable(insight.what, 1_000) + (f" (for {about(now - insight.since)})" if insight.since and now else "")
+    what = printable(insight.cause if insight.choices else insight.what, 1_000)
+    what += f" (for {about(now - insight.since)})" if insight.since and now else ""
     what += f" [{insight.rule}]" if insight.rule else ""
     yield from ((line, style) for line in wrapped(f"{mark} {what}", width))
     yield from ((line, "") for line in wrapped(f"  {insight.impact}", width))
+    for choice in insight.choices:
+        yield from ((line, "") for line in wrapped(f"  - {printable(choice, 1_000)}", width, " " * 4))
     yield from ((f"    {as_typed(command)}", COMMAND) for command in insight.commands)

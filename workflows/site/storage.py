@@ -44,6 +44,8 @@ class Storage(Part):
     @model_validator(mode="before")
     @classmethod
     def _says_what_happens_to_disks(cls, given: Any) -> Any:
+        if isinstance(given, dict) and "kind" not in given and given.keys() & {"driver", "storageClass"}:
+            raise ValueError("a line with driver or storageClass belongs under volumes (docs/storage.md)")
         if isinstance(given, dict) and "disks" not in given:
             raise ValueError(f"disks is missing and has no default; expected {FORMS[DISKS]} (docs/storage.md)")
         return given

@@ -1,6 +1,6 @@
 """The `volumes` of the config file. Attribute docstrings become the schema and the reference page."""
 
-from typing import Annotated
+from typing import Annotated, Any
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
@@ -19,6 +19,13 @@ class Volumes(Part):
     """`external` if the data lives outside the machines, or `disposable` if it may be lost. Set this or `check`."""
     check: Name | None = None
     """The check that fails until the data has all its copies. It must be at the top level or on the cluster."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _is_no_storage_entry(cls, line: Any) -> Any:
+        if isinstance(line, dict) and line.keys() >= {"kind", "disks"}:
+            raise ValueError("a line with kind and disks belongs under storage (docs/storage.md)")
+        return line
 
     @model_validator(mode="after")
     def _selects_and_answers(self) -> "Volumes":

@@ -152,6 +152,7 @@ def explain(
     from workflows.live.hook_log import hook_log
     from workflows.live.last_failure import last_failure
     from workflows.live.mutex import holder_without_a_run
+    from workflows.live.safeguards import holding_volumes
     from workflows.live.storage import missing_copies
     from workflows.status.explain import advice, rendered
 
@@ -159,7 +160,8 @@ def explain(
     with which.connected() as client:
         now = reader(client, where).poll()
         log = hook_log(client, now.namespace, now.run) if last_failure(now) else None
-        advised = advice(now, tuple(missing_copies(client, now)), tuple(holder_without_a_run(client, now)), log)
+        holders = (*holder_without_a_run(client, now), *holding_volumes(client, now))
+        advised = advice(now, tuple(missing_copies(client, now)), holders, log)
     if output is Stream.JSON:
         emit(advised.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
         return

@@ -52,7 +52,7 @@ def advice(
 ) -> Advice:
     """`storage` has the notices of `missing_copies`. Only a lost quorum comes before its warnings.
 
-    `holders` has the notices of `holder_without_a_run`.
+    `holders` has the notices of `holder_without_a_run` and `holding_volumes`.
     """
     found = (*insights(now), *holders)
     problems = [each for each in found if each.level is not Level.INFO]

@@ -1,5 +1,6 @@
 """Layout of text, tables and commands for a given width. Content is wrapped, never truncated."""
 
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
@@ -7,6 +8,7 @@ from shutil import get_terminal_size
 from textwrap import wrap
 
 GAP = "  "
+_CONFIG_LINE = re.compile(r"`- \{[^`]*\}`")
 
 
 def columns() -> int:
@@ -15,8 +17,10 @@ def columns() -> int:
 
 
 def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:
-    """Wrap text at spaces, never inside a name. `indent` applies to all lines but the first."""
-    return wrap(text, max(width, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    """Wrap text at spaces, never inside a name or a line to paste. `indent` applies to all lines but the first."""
+    joined = _CONFIG_LINE.sub(lambda match: match[0].replace(" ", "\0"), text)
+    lines = wrap(joined, max(width, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
+    return [line.replace("\0", " ") for line in lines]
 
 
 def continued(command: str, width: int) -> str:

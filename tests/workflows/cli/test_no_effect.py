@@ -71,3 +71,19 @@ def test_export_names_the_waivers_that_it_cannot_match(warnings):
 
 def test_export_reports_a_worker_order_in_watch_mode(warnings):
     assert "workerOrder of default/lab has no effect" in warnings("export", {"workerOrder": ["a"]})
+
+
+@pytest.mark.parametrize(
+    ("driver", "data", "warns"),
+    [
+        ("driver.longhorn.io", "external", True),
+        ("local", "external", True),
+        ("driver.longhorn.io", "disposable", False),
+        ("linstor.csi.linbit.com", "external", False),
+        ("nfs", "external", False),
+    ],
+)
+def test_export_doubts_that_a_system_on_the_machines_is_external(warnings, driver, data, warns):
+    line = {"driver": driver, "data": data}
+    text = warnings("export", enforce=True, preconditions={"allVolumes": True}, volumes=[line])
+    assert ("keeps its data on the machines" in text) is warns

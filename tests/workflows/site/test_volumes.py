@@ -42,6 +42,8 @@ def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones
         ({"volumes": [NFS | GUARDED], "checks": CHECKS}, "exactly one"),
         ({"volumes": [NFS | {"data": "safe"}]}, "disposable"),
         ({"volumes": [NFS | {"driver": "*"}]}, "whole name"),
+        ({"storage": [NFS]}, "belongs under volumes"),
+        ({"volumes": [{"kind": "rook", "disks": "wiped"}]}, "belongs under storage"),
         ({"volumes": [NFS, NFS]}, "more than once"),
         ({"volumes": [GUARDED]}, "check copies"),
         ({"volumes": [GUARDED], "clusters": [cluster(checks=CHECKS), cluster() | {"name": "lab"}]}, "cluster lab"),

@@ -21,9 +21,9 @@ def accounted(facts: Facts) -> Iterator[Row]:
 
 def _rows(cluster: str, survey: Survey) -> Iterator[Row]:
     for question in survey.questions:
-        lines = "; or ".join(answer.text for answer in question.answers)
+        lines = ";\nor ".join(answer.text for answer in question.answers)
         mark = Mark.BAD if question.holds else Mark.UNKNOWN
-        yield Row(mark, f"{cluster}: {question.text}", f"{lines}; then run `capi-rollout install`")
+        yield Row(mark, f"{cluster}: {question.text}", f"{lines};\nthen run `capi-rollout install`")
     if survey.claims:
         yield unknown(f"{cluster}: {local_claims_note(survey.claims, held=True)}")
     if survey == Survey():

@@ -1,0 +1,31 @@
+"""The warnings of `export` about lines of `volumes` that contradict what is known of their driver."""
+
+from collections.abc import Iterator
+
+from guards.shared.storage import StorageKind
+from guards.shared.volumes import Data
+from guards.storage.unguarded.drivers import Place, backend_of
+from guards.storage.volumes import Source
+from workflows.site import Site
+from workflows.site.volume_levels import declarations_of
+
+
+def doubtful_volumes(site: Site) -> Iterator[str]:
+    """They are no errors, because a machine's disks can themselves be on a storage network."""
+    drivers = set()
+    for cluster in site.enforced:
+        for line in declarations_of(site, cluster):
+            if line.data is Data.EXTERNAL and line.driver and _is_on_the_machines(line.driver):
+                drivers.add(line.driver)
+    for driver in sorted(drivers):
+        yield (
+            f"warning: volumes calls the driver {driver} external, but it usually keeps its data on the machines. "
+            "Runs do not wait for that data. Next: use a `storage` entry or a check instead (docs/storage.md)"
+        )
+
+
+def _is_on_the_machines(driver: str) -> bool:
+    backend = backend_of(Source(driver=driver), frozenset(), frozenset())
+    if backend.kind in (StorageKind.ROOK, StorageKind.LINSTOR):  # both can be mere clients of hosts elsewhere
+        return False
+    return backend.place is Place.MACHINES or driver in ("local", "hostPath")
