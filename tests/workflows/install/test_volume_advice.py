@@ -27,8 +27,10 @@ def test_explain_omits_the_volumes_that_the_rollout_does_not_reach(run, world):
 
 
 @pytest.mark.thorough
-def test_every_command_prints_the_same_choices_on_separate_lines(run, world):
-    world.change("homelab-workers", config="2")
+@pytest.mark.parametrize("is_pending", [True, False])
+def test_every_command_prints_the_same_choices_on_separate_lines(run, world, is_pending):
+    if is_pending:
+        world.change("homelab-workers", config="2")
     world.advance(300)
     outputs = {command: run(command).stdout for command in ("status", "plan", "explain", "doctor")}
     choices = printed_lines(outputs["doctor"])
