@@ -59,6 +59,8 @@ class Part:
     """False for a Server that the pool may not be given, and for a template that a ClusterClass may patch."""
     is_substituted: bool = True
     """False if the object is known to be applied with its variables as they are written."""
+    only_founds: bool = False
+    """True for `controlPlaneConfig.init`, which only the first machine of a new cluster gets."""
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"

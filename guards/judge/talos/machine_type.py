@@ -22,7 +22,7 @@ def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[F
 
 def _mismatches(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
     config, patched = successor.talos, rendering.main.at("machine", "type")
-    if config is None:
+    if config is None or config.only_founds:
         return
     generated = config.spec.at("generateType")
     if generated and (fault := _fault(successor, generated.text())):

@@ -45,3 +45,10 @@ def test_wrong_type_is_refused_without_talosctl(tmp_path, source, is_control_pla
 def test_export_refuses_the_type_worker_only_for_a_control_plane(is_control_plane):
     commit = Commit("", talos=SOURCES["last patch"]("worker"), on_control_plane=is_control_plane)
     assert export_rejects(commit) is is_control_plane
+
+
+@pytest.mark.parametrize(("value", "is_refused"), [("init", True), ("controlplane", False)])
+def test_legacy_init_config_is_allowed_and_excuses_no_other(tmp_path, value, is_refused):
+    objects = objects_of(Commit("", talos=SOURCES["generateType"](value), on_control_plane=True))
+    objects[0]["spec"]["controlPlaneConfig"]["init"] = SOURCES["generateType"]("init")
+    assert verify_rejects(tmp_path, objects) is is_refused

@@ -230,7 +230,10 @@ class _Reader:
         return run_values(self.tree, applier, namespace, self._cluster_name(applier, item)).get("waive", "").split(",")
 
     def _part(self, item: Object, spec: Node, *, certain: bool = True) -> Part:
-        part = Part(item.kind, item.name, spec, certain, self.tree.is_substituted(item))
+        configs = item.root.at("spec", "controlPlaneConfig")
+        # With a YAML alias, both keys have the same spec.
+        only_founds = configs is not None and spec is configs.at("init") and spec is not configs.at("controlplane")
+        part = Part(item.kind, item.name, spec, certain, self.tree.is_substituted(item), only_founds)
         self._owners[id(part)] = part, item
         self._used.add(id(item))
         return part
