@@ -3,6 +3,7 @@
 import pytest
 import yaml
 
+from guards.checks.session import WorkloadCluster
 from tests.support.connect.sites import site
 from tests.support.connect.volumes import NFS, printed_lines
 from tests.support.plan.live import Live
@@ -151,3 +152,15 @@ def test_unreadable_volumes_hold(lab, monkeypatch):
     serve(World([*CP, "w-1"]), monkeypatch)
     attempt(lab, waived)
     assert lab.grants
+
+
+@pytest.mark.parametrize("preconditions", [ALL, LOCAL], ids=str)
+def test_failed_read_does_not_release_a_held_run(world, lab, monkeypatch, preconditions):
+    def time_out(*_):
+        raise TimeoutError("timed out")
+
+    world.claim("data", LONGHORN)
+    lab.after(60, monkeypatch.setattr, WorkloadCluster, "session", time_out)
+    run = lab.run(200, **settings(preconditions | {"waive": ["local-volume"]}))
+    assert run.logged(RULE)
+    assert lab.removed == []
