@@ -195,7 +195,7 @@ def _handler(management: Management) -> type[BaseHTTPRequestHandler]:
 
         def do_GET(self) -> None:
             if "watch=true" in self.path:
-                self._watch(next(kind.name for kind in self._kinds if f"/{kind.plural}?" in self.path))
+                self._watch(next(kind.name for kind in management._kinds if f"/{kind.plural}?" in self.path))
             else:
                 self._do("GET")
 

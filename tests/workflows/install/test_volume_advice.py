@@ -14,7 +14,7 @@ def world(install, cluster, monkeypatch):
     install("--no-apply", "--yes")
     cluster.apply(load("rollout.yaml"))
     nodes = [f"homelab-workers-{number}" for number in (1, 2, 3)]
-    serve(World().cluster(*nodes), monkeypatch)
+    serve(World(nodes).cluster(*nodes), monkeypatch)
     return cluster.simulation
 
 
