@@ -35,7 +35,11 @@ from workflows.rehearse.show import show, timeline
 
 GOLDEN = Path(__file__).parents[2] / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
-SEEDS = [int(os.environ["WORLD_SEED"])] if "WORLD_SEED" in os.environ else range(int(os.environ.get("WORLDS", "20")))
+SEEDS = [pytest.param(seed, marks=() if seed < 8 else pytest.mark.deep) for seed in range(20)]
+if "WORLD_SEED" in os.environ:
+    SEEDS = [int(os.environ["WORLD_SEED"])]
+elif "WORLDS" in os.environ:
+    SEEDS = range(int(os.environ["WORLDS"]))
 REPLAY = "again: WORLD_SEED={seed} python -m pytest tests/guards/simulator/test_rehearsals.py"
 
 

@@ -24,7 +24,7 @@ SMALL = Sizes(
 )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_every_benchmark_row_has_a_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
     for large in ("STEP", "HERA", "EXPORT"):  # other tests run these
         monkeypatch.setattr(programs, large, programs.BARE)

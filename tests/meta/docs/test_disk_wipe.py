@@ -99,7 +99,8 @@ def test_run_outlasts_a_wipe_of_three_hours_only_with_the_documented_timeouts(
     settings: str, code: int, tmp_path: Path
 ) -> None:
     pool = {"replicas": 3, "starting": "3h"}
-    cluster = {"cluster": "homelab", "controlPlane": {"name": "cp", **pool}, "workers": [{"name": "workers", **pool}]}
+    workers = pool | {"name": "workers", "replicas": 1}
+    cluster = {"cluster": "homelab", "controlPlane": {"name": "cp", **pool}, "workers": [workers]}
     (tmp_path / "cluster.yaml").write_text(yaml.safe_dump(cluster | {"enforce": True} | yaml.safe_load(settings)))
     command = [sys.executable, "-m", "workflows", "rehearse", "--snapshot", tmp_path / "cluster.yaml"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)

@@ -15,7 +15,7 @@ from tests.support.hooks.argo import AFTER, ALL, BEFORE, START, Hooked
 from tests.support.rollouts.disturbances import disturb
 
 pytestmark = pytest.mark.thorough
-SEEDS = [pytest.param(n, marks=() if n < 10 else pytest.mark.deep) for n in range(150)]
+SEEDS = [pytest.param(n, marks=() if n < 5 else pytest.mark.deep) for n in range(150)]
 
 
 def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:

@@ -61,7 +61,7 @@ def assert_no_violation(scenario: Scenario) -> World:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("seed", seeds(3, 24, 300))
+@pytest.mark.parametrize("seed", seeds(3, 10, 300))
 def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
     seed: int,
 ) -> None:
@@ -149,7 +149,7 @@ def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> No
     assert all(departure.permit or pool_of(departure).exempt for departure in history.departures)
 
 
-@pytest.mark.parametrize("seed", seeds(0, 2, 8))
+@pytest.mark.parametrize("seed", seeds(0, 1, 8))
 @pytest.mark.parametrize("situation", RARE)
 def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: str, seed: int) -> None:
     scenario, disturbance = RARE[situation]

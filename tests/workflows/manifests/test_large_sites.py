@@ -36,7 +36,7 @@ def by_kind(site: Site) -> dict[str, list[Any]]:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("spread", [False, True])
+@pytest.mark.parametrize("spread", [False, pytest.param(True, marks=pytest.mark.deep)])
 def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spread: bool) -> None:
     site = Site.model_validate(fleet(1000, spread=spread, width=63) | {"maxConcurrentClusters": 3})
     found = by_kind(site)

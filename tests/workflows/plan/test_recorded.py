@@ -47,7 +47,7 @@ def test_plan_agrees_with_the_controllers_on_a_sample_of_each_verdict(file):
     assert mistakes(sample) == []
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("file", FILES)
 def test_plan_agrees_with_the_controllers_on_every_edit(file):
     assert mistakes(recorded(file)) == []

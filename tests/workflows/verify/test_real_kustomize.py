@@ -59,7 +59,9 @@ def _name(item: dict[str, Any]) -> tuple[Any, ...]:
     return item.get("apiVersion"), item.get("kind"), metadata.get("namespace", ""), metadata.get("name")
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, BATCH))
+@pytest.mark.parametrize(
+    "first", [pytest.param(first, marks=() if first < 90 else pytest.mark.deep) for first in range(0, SEEDS, BATCH)]
+)
 def test_verify_and_real_kustomize_give_the_same_result_for_randomly_generated_kustomizations(
     first: int, program: Callable[[str], str], tmp_path: Path
 ) -> None:
@@ -88,10 +90,10 @@ def test_kustomization_schema_has_the_same_keys_as_kustomize_source(go_module: C
 
 
 def test_findings_for_sources_equal_findings_for_kustomize_output(
-    program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
+    program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory, deep: bool
 ) -> None:
     """The seeds are fixed, because Hypothesis's examples change with its version and with the constants in the code."""
-    for seed in range(150):
+    for seed in range(150 if deep else 40):
         judged_alike(seed, program, tmp_path_factory)
 
 

@@ -10,14 +10,12 @@ import pytest
 
 from tests.workflows.plan.rendered.trial import CLEAR, HARMLESS, MATTERS, trial
 
-QUICK = range(8)
-
 
 @pytest.mark.parametrize(
     "seeds",
     [
-        QUICK,
-        pytest.param(range(8, 50), marks=pytest.mark.thorough),
+        pytest.param(range(16), marks=pytest.mark.thorough),
+        pytest.param(range(16, 50), marks=pytest.mark.deep),
         *(pytest.param(range(first, first + 150), marks=pytest.mark.deep) for first in range(50, 2000, 150)),
     ],
     ids=lambda seeds: f"{seeds[0]}-{seeds[-1]}",
