@@ -18,6 +18,7 @@ def program(path: Path, body: str) -> None:
 
 
 @pytest.mark.parametrize("matches_lock", [True, False])
+@pytest.mark.thorough
 def test_install_script_reuses_or_unlinks_a_symlinked_venv_but_never_modifies_its_target(
     matches_lock: bool, tmp_path: Path
 ) -> None:

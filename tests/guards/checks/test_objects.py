@@ -85,6 +85,7 @@ def test_check_that_allows_an_empty_list_does_not_pass_when_listing_the_objects_
 
 
 @pytest.mark.parametrize("versions", [{}, {"example.org": ["v2"]}], ids=["no group", "other version"])
+@pytest.mark.thorough
 def test_health_check_that_allows_an_empty_result_still_fails_if_the_api_version_is_not_served(
     source: Source, versions: dict
 ) -> None:
@@ -106,6 +107,7 @@ def test_check_on_a_named_object_fails_if_it_is_missing_even_with_allow_empty(so
     ],
     ids=["exists", "misspelled", "forbidden"],
 )
+@pytest.mark.thorough
 def test_check_with_allow_empty_still_fails_if_its_namespace_does_not_exist(
     source: Source, answer: bytes, state: State
 ) -> None:

@@ -116,6 +116,7 @@ def test_single_clock_jump_is_reported_but_does_not_end_the_run(jump: int) -> No
 
 
 @pytest.mark.parametrize("size", [31, 3_600])
+@pytest.mark.thorough
 def test_clock_that_keeps_jumping_for_ten_minutes_fails_the_run_with_code_4(size: int) -> None:
     looks = [at(0, 0), *(at(30 + 30 * n, size * (n % 2 == 0)) for n in range(24))]
     verdicts = watch(looks, parameters(), CP)
@@ -138,6 +139,7 @@ def test_object_ages_are_counted_anew_after_each_jump_of_the_api_server_clock() 
     assert memory.ages_since == after(20)
 
 
+@pytest.mark.thorough
 def test_repeated_jumps_of_the_api_servers_clock_do_not_prevent_a_run_from_timing_out() -> None:
     step = Step().see(at(0, 0), *(at(30 + 30 * n, 60 * (n % 2 == 0)) for n in range(10)))
     step.restart(330).see(*(at(331 + 30 * n, 60 * (n % 2 == 0)) for n in range(11)))

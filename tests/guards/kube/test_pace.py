@@ -49,6 +49,7 @@ def test_constant_changes_cause_at_most_two_reads_per_second(
     assert looks[-1][0] - looks[0][0] < 60, "and it does look"
 
 
+@pytest.mark.thorough
 def test_first_watch_event_after_startup_is_not_delayed_by_the_rate_limiter(server: Served, time: FakeTime) -> None:
     client = Client(connection_to(server), sleep=time.sleep, monotonic=time.monotonic)
     eye = Observer(client, client, Parameters(cluster_name="homelab"))

@@ -68,6 +68,7 @@ def test_precondition_passes_with_one_list_request_per_kind_when_all_templates_e
 @pytest.mark.parametrize(
     ("kind", "name", "pool"), [(METAL3, "m", CP), (METAL3, "big", WORKERS), (BOOTSTRAP, "workers-2", WORKERS)]
 )
+@pytest.mark.thorough
 def test_precondition_fails_and_names_the_template_if_a_referenced_template_is_missing(lab, kind, name, pool):
     del lab.templates[kind, name]
     assert lab.results() == [("missing-template", Status.FAILED, pool, name)]
@@ -100,6 +101,7 @@ def test_no_permit_is_granted_if_the_kind_in_an_infrastructure_ref_is_misspelt(l
 
 
 @pytest.mark.parametrize("kind", [METAL3, BOOTSTRAP, DATA])
+@pytest.mark.thorough
 def test_template_kind_denied_by_rbac_is_reported_as_not_checked_and_withholds_permits(lab, kind):
     lab.spec(METAL3, "big")["dataTemplate"] = {"name": "network"}
     lab.templates[DATA, "network"] = {}
@@ -170,6 +172,7 @@ def test_precondition_fails_if_a_referenced_secret_does_not_exist(lab, pool, ref
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(WITH_A_KEY))
+@pytest.mark.thorough
 def test_missing_secret_key_fails_the_precondition_without_revealing_secret_values(lab, pool, refer):
     refer(lab)
     lab.secrets[lab.home, "vault"] = {"other": PASSWORD}
@@ -188,6 +191,7 @@ def test_missing_key_is_reported_if_a_template_refers_to_two_keys_of_the_same_se
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
+@pytest.mark.thorough
 def test_secret_denied_by_rbac_is_reported_as_not_checked_and_does_not_withhold_permits(lab, pool, refer):
     refer(lab)
     lab.denied.add("vault")

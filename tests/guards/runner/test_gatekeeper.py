@@ -125,6 +125,7 @@ def test_using_a_worker_permit_records_an_event_that_the_machines_replacement_ha
     assert step.events == [ReplacementChanged(NOON, True, "w-1", "workers/w", "permit")]
 
 
+@pytest.mark.thorough
 def test_argo_stop_does_not_make_a_running_step_drop_its_existing_permits():
     step = Step(permits=[permit("cp-0")])
     step.put("Workflow", "run", spec={"shutdown": "Stop"})

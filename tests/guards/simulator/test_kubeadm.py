@@ -120,6 +120,7 @@ def test_member_leaves_etcd_only_after_the_other_pre_terminate_hooks() -> None:
 
 
 @pytest.mark.parametrize("fault", [faults.power_loss, etcd_faults.demote, etcd_faults.raise_alarm])
+@pytest.mark.thorough
 def test_hook_never_releases_a_machine_that_etcd_needs(fault) -> None:
     world = SimulatedKubeadm()
     world.delete_by_hand(1)

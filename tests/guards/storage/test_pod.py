@@ -75,6 +75,7 @@ def test_step_that_changes_nothing_writes_its_result_with_only_the_read_only_kub
     assert TOKEN not in capsys.readouterr().out
 
 
+@pytest.mark.thorough
 def test_step_that_changes_nothing_cannot_get_the_other_client(workload):
     workload.system.record = lambda call: call.changer()
     assert workload.run("beforeMachine") == (

@@ -64,6 +64,7 @@ def test_truncated_certificate_raises_value_error() -> None:
 
 
 @pytest.mark.filterwarnings("ignore::UserWarning")  # cryptography reads some irregular certificates with a warning
+@pytest.mark.thorough
 def test_certificate_with_a_corrupted_byte_either_parses_or_raises_value_error() -> None:
     """A corrupted certificate must raise only ValueError, because unknown servers can send arbitrary bytes."""
     for at in range(len(WHOLE)):

@@ -140,6 +140,7 @@ def plain_maintenance(lab: Lab, address: str) -> None:
 
 
 @pytest.mark.parametrize("put", [maintenance, plain_maintenance])
+@pytest.mark.thorough
 def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_certificate_authority(
     lab: Lab, put: Place
 ) -> None:
@@ -149,6 +150,7 @@ def test_client_reports_a_server_in_talos_maintenance_mode_as_having_an_unknown_
     assert "TLS handshake: maintenance mode:" in answer.text
 
 
+@pytest.mark.thorough
 def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintenance_mode(lab: Lab) -> None:
     maintenance(lab, "127.0.0.2")
     answer = asked(lab, HOME, "127.0.0.2", "127.0.0.3")
@@ -156,6 +158,7 @@ def test_machine_counts_as_reachable_if_one_of_its_addresses_answers_in_maintena
 
 
 @pytest.mark.parametrize("mutual", [True, False])
+@pytest.mark.thorough
 def test_no_request_is_sent_to_a_server_of_an_unknown_authority(lab: Lab, mutual: bool) -> None:
     other, machine = Authority(), Apid("cp-1")
     lab.machines.serve(machine, HOME, context(other.machine(HOME), other if mutual else None))
@@ -183,6 +186,7 @@ def at_home(lab: Lab) -> None:
     lab.machines.misbehave(HOME, lambda plain, _: refusing(plain, tls))
 
 
+@pytest.mark.thorough
 def test_talos_machine_denies_access_to_a_client_certificate_from_another_ca(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     at_home(lab)
@@ -191,6 +195,7 @@ def test_talos_machine_denies_access_to_a_client_certificate_from_another_ca(lab
     assert says(answer.text, HOME, "client certificate", "TLSV1_ALERT_UNKNOWN_CA")
 
 
+@pytest.mark.thorough
 def test_machine_denies_a_client_certificate_that_has_expired_by_the_machines_clock(lab: Lab) -> None:
     """The client certificate is valid by the client's clock but expired by the machine's, which is two days ahead."""
     old = lab.authority.client(["os:operator"], NOW - 9 * DAY, NOW - DAY)
@@ -231,6 +236,7 @@ def test_machine_that_never_completes_http2_greeting_is_unreachable(lab: Lab) ->
     assert says(answer.text, "HTTP/2 greeting", "0.3 s")
 
 
+@pytest.mark.thorough
 def test_machine_that_closes_before_http2_greeting_is_unreachable(lab: Lab) -> None:
     after_tls(lab, lambda secure, _: secure.close())
     answer = asked(lab)

@@ -77,6 +77,7 @@ def test_host_is_identified_by_its_uuid_installation_and_boot(client: HostClient
 
 
 @pytest.mark.usefixtures("host")
+@pytest.mark.thorough
 def test_every_address_is_asked_although_another_host_answers_at_the_first(lab: Lab, client: HostClient) -> None:
     other = replace(OLD, address=VIRTUAL, uuid=OTHER_UUID, id="other")
     install(lab.machine("cp-2", VIRTUAL), other)
@@ -87,6 +88,7 @@ def test_every_address_is_asked_although_another_host_answers_at_the_first(lab: 
 
 @pytest.mark.parametrize("resource", [SYSTEM, IDENTITY], ids=["UUID", "installation ID"])
 @pytest.mark.parametrize("spec", [None, b"", b"\xff"], ids=["missing", "empty", "malformed"])
+@pytest.mark.thorough
 def test_host_without_one_of_its_ids_is_not_identified(
     client: HostClient, host: Apid, resource: tuple[str, str, str], spec: bytes | None
 ) -> None:
@@ -111,6 +113,7 @@ def test_host_in_maintenance_mode_is_not_identified(lab: Lab, client: HostClient
     [{"uuid": OTHER_UUID}, {"id": "successor"}, {"id": ""}, {"boot_time": OLD.boot_time + 60}],
     ids=["host", "installation", "no installation ID", "boot"],
 )
+@pytest.mark.thorough
 def test_connection_is_refused_if_something_else_answers_now(client: HostClient, host: Apid, change: dict) -> None:
     install(host, replace(OLD, **change))
     with pytest.raises(NotConnected):
@@ -122,6 +125,7 @@ def test_connection_is_refused_if_nothing_answers(client: HostClient) -> None:
         client.connect_to(OLD)
 
 
+@pytest.mark.thorough
 def test_clock_adjustment_is_not_taken_for_another_boot(client: HostClient, host: Apid) -> None:
     install(host, replace(OLD, boot_time=OLD.boot_time + 1))
     client.connect_to(OLD).close()

@@ -109,12 +109,14 @@ def test_pinned_server_gets_no_patch_of_a_class(tmp_path: Path) -> None:
     assert outcomes(tmp_path, strategic(), specs=specs, template=template) == [(Status.FAILED, "out")]
 
 
+@pytest.mark.thorough
 def test_disk_that_no_patch_names_fails(tmp_path: Path) -> None:
     assert [status for status, _ in outcomes(tmp_path, strategic())] == [Status.FAILED]
     assert outcomes(tmp_path, strategic(), specs={"any": strategic(DISK)}) == []
 
 
 @pytest.mark.parametrize("namespace", ["cabpt-system", "elsewhere"])
+@pytest.mark.thorough
 def test_document_that_the_installed_provider_cannot_parse_fails(namespace: str, tmp_path: Path) -> None:
     spec = strategic(DISK, LINK, talos="v1.11")
     assert [status for status, _ in outcomes(tmp_path, spec, provider=(namespace, "v0.6.10"))] == [Status.FAILED]

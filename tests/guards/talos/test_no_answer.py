@@ -232,6 +232,7 @@ def test_etcd_response_with_missing_or_invalid_content_is_classified_as_broken(
 # Several addresses
 
 
+@pytest.mark.thorough
 def test_talos_client_tries_a_machines_second_address_if_the_first_is_unreachable(lab: Lab) -> None:
     lab.machine("cp-1", "127.0.0.2")
     answer = lab.client().ask([target("cp-1", "127.0.0.1", "127.0.0.2")]).machines["uid-cp-1"]

@@ -94,6 +94,7 @@ def test_reboot_raises_refused_if_the_talosconfig_has_only_the_reader_role(lab: 
 
 
 @pytest.mark.parametrize("status", [Status.UNAUTHENTICATED, Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION])
+@pytest.mark.thorough
 def test_reboot_raises_a_refused_error_if_talos_rejects_the_request(lab: Lab, status: Status) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Reboot"] = GRPCError(status, "no")
@@ -102,6 +103,7 @@ def test_reboot_raises_a_refused_error_if_talos_rejects_the_request(lab: Lab, st
     assert [name for name, _ in machine.seen] == ASKED
 
 
+@pytest.mark.thorough
 def test_reboot_raises_a_not_connected_error_if_the_machine_rejects_the_client_certificate(lab: Lab) -> None:
     lab.file.write_text(talosconfig(lab.authority, client=Authority().client(["os:operator"])))
     tls = context(lab.authority.machine(HOME), lab.authority)
@@ -126,6 +128,7 @@ def test_reboot_raises_not_connected_if_the_talosconfig_file_is_missing(lab: Lab
     ],
     ids=["cp-2", "rebooted"],
 )
+@pytest.mark.thorough
 def test_reboot_is_not_sent_if_hostname_or_boot_time_changed(
     lab: Lab, hostname: str, boot_time: int, seen: str
 ) -> None:
@@ -139,6 +142,7 @@ def test_reboot_is_not_sent_if_hostname_or_boot_time_changed(
     assert [name for name, _ in machine.seen] == ASKED[:2]
 
 
+@pytest.mark.thorough
 def test_reboot_is_not_sent_if_the_query_for_the_machines_hostname_fails(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     machine.answers["Hostname"] = GRPCError(Status.UNAVAILABLE, "machined is gone")

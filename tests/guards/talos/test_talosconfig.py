@@ -117,6 +117,7 @@ def encrypted(client: Pair) -> bytes:
     return key.private_bytes(serialization.Encoding.PEM, *form)
 
 
+@pytest.mark.thorough
 def test_talosconfig_with_an_invalid_certificate_or_a_mismatched_or_encrypted_key_fails_to_load(
     authority: Authority, client: Pair
 ) -> None:

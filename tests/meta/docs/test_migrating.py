@@ -28,6 +28,7 @@ def spec(exported: Path) -> Any:
     return yaml.safe_load((exported / TEMPLATE).read_text())["spec"]
 
 
+@pytest.mark.thorough
 def test_each_file_is_exported_with_its_kind_and_values(exported: Path) -> None:
     assert len(FILES) == 6
     for name, kind, values in FILES:
@@ -36,6 +37,7 @@ def test_each_file_is_exported_with_its_kind_and_values(exported: Path) -> None:
         assert set(re.findall(r"`(.*?)`", values)) <= {line.strip() for line in text.splitlines()}
 
 
+@pytest.mark.thorough
 def test_each_parameter_is_exported_with_its_default(spec: Any) -> None:
     defaults = {each["name"]: each.get("value", "required") for each in spec["arguments"]["parameters"]}
     assert len(PARAMETERS) == 4

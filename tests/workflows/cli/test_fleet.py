@@ -38,6 +38,7 @@ def three(folder: Path) -> None:
 
 @pytest.mark.usefixtures("three")
 class TestSubmit:
+    @pytest.mark.thorough
     def test_submit_all_waits_for_each_clusters_run_to_end_before_creating_the_next(
         self, on: Run, api: FakeApi
     ) -> None:

@@ -117,6 +117,7 @@ def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type
     assert on("runs").stdout.splitlines()[1].split()[2:8] == ["03:00", "0", "48m", "6", "8m", "ada"]
 
 
+@pytest.mark.thorough
 def test_runs_lists_last_run_from_the_lease_after_its_workflow_is_deleted(on: Type, cluster: Cluster) -> None:
     keep(cluster, LeaseState(outcome=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
     assert re.search("capi-old .* exit code 4: no progress", on("runs").stdout)

@@ -135,6 +135,7 @@ def test_ctrl_c_during_imports_exits_silently_with_code_130(tmp_path: Path) -> N
         ("--install-completion", 1, "pool.yaml: File exists. Next: ls -ld"),
     ],
 )
+@pytest.mark.thorough
 def test_file_given_for_a_directory_or_the_reverse_fails_without_traceback(
     ended: Run, folder: Path, monkeypatch: pytest.MonkeyPatch, line: str, code: int, said: str
 ) -> None:
@@ -149,6 +150,7 @@ def test_file_given_for_a_directory_or_the_reverse_fails_without_traceback(
 TEMPLATE = "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml"
 
 
+@pytest.mark.thorough
 def test_export_fails_if_its_output_directory_is_a_file(ended: Run, folder: Path) -> None:
     (folder / "overlay").write_text("")
     code, said = ended("export")

@@ -175,6 +175,7 @@ def test_no_rollout_follows_a_failed_trial(objects: list[Any]) -> None:
     assert "when" not in verdict
 
 
+@pytest.mark.thorough
 def test_file_without_the_key_tries_nothing(tmp_path: Path) -> None:
     run = workflow_template(written(tmp_path, {"afterMachine": [MINE]}, "@script()\ndef hook():\n    pass"))["spec"]
     assert not [each["name"] for each in run["templates"] if each["name"].startswith(("try", "trials"))]

@@ -146,6 +146,7 @@ def test_patches_of_config_built_in_python_are_also_validated(tmp_path: Path) ->
     assert not (tmp_path / "overlay").exists()
 
 
+@pytest.mark.thorough
 def test_talos_patches_are_validated_only_for_pools_being_exported(tmp_path: Path) -> None:
     site = site_with(tmp_path, [OPERATIONS])
     assert [change.path.name for change in export(site, tmp_path, only="lab-cp").changes] == [

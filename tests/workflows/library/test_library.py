@@ -43,6 +43,7 @@ def test_type_checkers_resolve_each_public_name_to_the_object_that_is_imported_l
     assert all((ROOT / package / "py.typed").exists() for package in ("guards", "workflows"))
 
 
+@pytest.mark.thorough
 def test_importing_workflows_loads_no_third_party_package() -> None:
     code = "import sys, workflows; print(*{name.split('.')[0] for name in sys.modules} - sys.stdlib_module_names)"
     done = subprocess.run(
@@ -87,6 +88,7 @@ def test_submit_and_wait_functions_raise_a_usage_error_for_arguments_of_the_wron
         assert caught.value.exit_code == 2
 
 
+@pytest.mark.thorough
 def test_config_file_path_is_accepted_in_place_of_a_site_object(site: Site) -> None:
     path = str(ROOT / "rollout.yaml")
     assert workflows.workflow_template(path) == workflows.workflow_template(site)

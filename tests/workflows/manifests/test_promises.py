@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+import pytest
+
 from guards.exits import RETRIED
 from guards.parameters import ASKED, KNOBS
 from tests.workflows.manifests.reading import DECISION, STEPS, TAG, VERBS, Template, names, part, step, steps, texts
@@ -31,6 +33,7 @@ def test_report_step_is_never_retried(template: Template) -> None:
     assert part(template, "report")["retryStrategy"]["limit"] == "0"
 
 
+@pytest.mark.thorough
 def test_workflow_ends_with_a_suspend_step_that_makes_argo_report_a_terminated_run_as_failed(
     template: Template,
 ) -> None:

@@ -71,6 +71,7 @@ def test_example_config_grants_exactly_the_permissions_that_each_component_decla
     }
 
 
+@pytest.mark.thorough
 def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_required_permissions(
     rich_files: Any,
 ) -> None:

@@ -17,6 +17,7 @@ def repository(site: Site, tmp_path_factory: pytest.TempPathFactory, tool: Calla
     return encrypted(site, tmp_path_factory.mktemp("secrets"), tool)
 
 
+@pytest.mark.thorough
 def test_repository_contains_the_secret_only_in_encrypted_form(repository: Encrypted) -> None:
     text = (repository.overlay / FILE).read_text()
     assert yaml.safe_load(text)["stringData"]["default.homelab"].startswith("ENC[AES256_GCM,")

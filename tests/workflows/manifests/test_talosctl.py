@@ -44,6 +44,7 @@ def test_talosctl_sidecar_has_a_restricted_security_context_and_mounts_no_secret
     assert [each["name"] for each in sidecar["volumeMounts"]] == ["talosctl"]
 
 
+@pytest.mark.thorough
 def test_no_talosctl_sidecar_if_unconfigured_or_in_watch_mode_or_with_only_kubeadm_clusters(site: Site) -> None:
     machines = site.model_dump(by_alias=True)["clusters"][0]["infrastructure"]
     kubeadm = {"name": "lab", "namespace": "lab", "controlPlaneProvider": "kubeadm", "infrastructure": machines}

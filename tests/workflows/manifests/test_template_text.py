@@ -80,6 +80,7 @@ def test_only_two_expressions_have_more_than_200_characters(everything: Any) -> 
     assert len(part(everything, "rounds")["outputs"]["parameters"][0]["valueFrom"]["expression"]) <= 230
 
 
+@pytest.mark.thorough
 def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
     found = built(tmp_path, {phase.value: [NOTIFY] for phase in Phase}, tryHooks=True, windows=["sat 22:00 6h"])
     expected = """

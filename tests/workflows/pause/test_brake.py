@@ -194,6 +194,7 @@ def test_release_does_not_remove_a_pause_annotation_that_someone_else_has_just_c
     assert record.annotations[PAUSED_ANNOTATION] == value
 
 
+@pytest.mark.thorough
 def test_release_command_does_not_remove_a_pause_that_a_user_sets_concurrently(
     rolling: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:

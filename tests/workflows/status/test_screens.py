@@ -114,6 +114,7 @@ def held_up(seconds: float) -> Situation:
     )
 
 
+@pytest.mark.thorough
 def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() -> None:
     """The etcd problem is not mentioned for 30 s after a machine becomes Ready, as the provider has yet to see it in
     etcd.

@@ -153,6 +153,7 @@ def test_verify_compares_each_cluster_with_its_own_earlier_version_even_if_they_
     assert said(tmp_path) == {("immutable", "error")}
 
 
+@pytest.mark.thorough
 def test_applicationset_with_a_templated_destination_deploys_each_folder_to_a_separate_cluster(tmp_path: Path) -> None:
     files = {f"clusters/{each}/all.yaml": CLUSTER for each in CLUSTERS} | SETTINGS
     by = set_of("clusters: {}", "path: 'clusters/{{.name}}'\n      destination: {name: '{{.name}}'}")

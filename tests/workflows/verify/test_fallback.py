@@ -205,6 +205,7 @@ class TestWithKustomize:
         pool, _ = build(tmp_path, REPLACING.replace("spec.version", "metadata.name"), real).objects
         assert (pool.name, pool.path) == ("new", f"{tmp_path}/w.yaml")
 
+    @pytest.mark.thorough
     def test_patch_of_a_generated_config_map_builds(self, real: list[str], tmp_path: Path) -> None:
         patch = "{apiVersion: v1, kind: ConfigMap, metadata: {name: values, namespace: web}, data: {v: live}}"
         more = {"base/kustomization.yaml": f"namespace: web\n{VALUES}", "p.yaml": patch}
@@ -224,6 +225,7 @@ class TestWithKustomize:
         assert [(each.rule, str(each.level)) for each in made.problems] == [("unread", "warning")]
 
     @pytest.mark.parametrize(("version", "expected"), [("v1.36.2", set()), ("v1.38.0", {"minor-skip"})])
+    @pytest.mark.thorough
     def test_plan_sees_a_version_from_replacements(
         self, version: str, expected: set[str], real: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:

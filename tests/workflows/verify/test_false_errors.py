@@ -60,6 +60,7 @@ def test_verify_does_not_report_a_reference_as_dangling_if_a_kustomize_configura
 
 
 @pytest.mark.parametrize(("there", "rules"), [(False, ["build"]), (True, ["plaintext-secret"])])
+@pytest.mark.thorough
 def test_secret_generator_files_are_found_relative_to_a_kustomization_at_the_repository_root(
     there: bool, rules: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -214,6 +214,7 @@ def test_suggested_fetch_brings_base_commit_into_single_branch_clone(since: str,
     assert report(tmp_path / "clone", since=since).unseen == ""
 
 
+@pytest.mark.thorough
 def test_empty_since_value_exits_2(tmp_path: Path) -> None:
     tree = committed(written(tmp_path, KUSTOMIZED))
     assert CliRunner().invoke(app, ["verify", str(tree), "--since", ""]).exit_code == 2

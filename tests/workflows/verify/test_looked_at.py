@@ -91,6 +91,7 @@ HABITS: dict[str, tuple[dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("habit", HABITS)
+@pytest.mark.thorough
 def test_verify_gives_the_expected_findings_for_each_pattern_from_real_gitops_repositories(
     habit: str, tmp_path: Path
 ) -> None:

@@ -93,6 +93,7 @@ def test_file_counts_as_part_of_the_repository_unless_git_ignores_it(
     assert not opened(tree.parent / "vendored").untracked()
 
 
+@pytest.mark.thorough
 def test_listing_the_git_remote_urls_skips_a_remote_that_has_no_url(opened: Opened, tmp_path: Path) -> None:
     committed(written(tmp_path, {"x": ""}))
     git(tmp_path, "remote", "add", "lab", "https://git.example.org/lab.git")
@@ -188,6 +189,7 @@ def test_comparing_two_commits_tells_unchanged_files_from_changed_and_new_ones(t
         assert [name for name in ("same", "changed", "new") if now.is_same_in(before, f"{tmp_path}/{name}")] == ["same"]
 
 
+@pytest.mark.thorough
 def test_committed_folder_is_extracted_to_disk_only_if_it_has_changed(tmp_path: Path) -> None:
     tree = written(tmp_path / "tree", {"chart/templates/a.tpl": "old", "same/a": "linked"})
     (tree / "chart/link").symlink_to("../same/a")
@@ -201,6 +203,7 @@ def test_committed_folder_is_extracted_to_disk_only_if_it_has_changed(tmp_path: 
     assert found == {"templates/a.tpl": "old", "link": "linked", "charts/b.tgz": "fetched"}
 
 
+@pytest.mark.thorough
 def test_paths_in_a_forged_commit_cannot_escape_the_extraction_folder(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -43,6 +43,7 @@ def test_commit_missing_from_shallow_clone_suggests_unshallow(tmp_path: Path, mo
     assert run(tmp_path / "clone", monkeypatch, "--since", first).exit_code == 0
 
 
+@pytest.mark.thorough
 def test_verify_outside_a_git_repository_exits_2_only_if_the_since_flag_is_given(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -65,6 +65,7 @@ def test_verify_warns_that_it_cannot_fully_check_a_cluster_whose_cluster_class_i
     assert all(why in each.text and "made from a ClusterClass, and " in each.text for each in found)
 
 
+@pytest.mark.thorough
 def test_verify_finds_a_cluster_class_and_its_templates_in_another_namespace_than_the_cluster(tmp_path: Path) -> None:
     away = {path: text.replace("namespace: default", "namespace: classes") for path, text in TREE.items()}
     away["lab.yaml"] = CLUSTER

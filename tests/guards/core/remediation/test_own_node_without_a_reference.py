@@ -24,6 +24,7 @@ def test_run_does_not_remediate_the_machine_that_hosts_its_own_pod_even_if_the_n
     assert "own-node" in world.violated(rung(action))
 
 
+@pytest.mark.thorough
 def test_remediation_spares_the_machine_it_runs_on_even_if_only_the_hostname_identifies_it() -> None:
     silent = Unanswered(NoAnswer.UNREACHABLE, "10.0.1.1: no answer")
     world = stuck(Scope.WORKERS, Action.DELETE, nodeName="node-w-1")

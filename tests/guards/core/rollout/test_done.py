@@ -175,6 +175,7 @@ def test_run_reports_a_machine_that_has_no_owner_reference_with_rule_id_g6() -> 
     assert "G6" in rules(last([seen], parameters(), CP))
 
 
+@pytest.mark.thorough
 def test_workers_step_does_not_time_out_while_the_control_plane_is_making_progress() -> None:
     """MachineSets create no machines until the control plane is stable; the control plane does not wait for workers."""
     still = [machine("w-2"), machine("w-3")]

@@ -86,6 +86,7 @@ BACK = updated("w-1", 0, ready_since=after(300))
     ],
     ids=["seen", "between two polls", "late reboot", "old kubelet"],
 )
+@pytest.mark.thorough
 def test_run_completes_only_after_the_last_in_place_update_has_settled(
     states: list[tuple[int, Machine]], settled: int
 ) -> None:

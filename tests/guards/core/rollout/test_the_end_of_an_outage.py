@@ -188,6 +188,7 @@ def test_outage_just_after_a_pod_restart_does_not_fail_a_run_whose_machines_were
     assert set(step.exits) == {None}
 
 
+@pytest.mark.thorough
 def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_large_to_save() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.memory is not None
@@ -258,6 +259,7 @@ def rolled(second: float, dark: tuple[str, ...] = (), **changed: dict[str, objec
 
 @pytest.mark.parametrize("scope", SCOPES)
 @pytest.mark.parametrize("name", ["cp-2", "w-2"])
+@pytest.mark.thorough
 def test_step_does_not_complete_while_the_status_of_one_of_its_machines_is_out_of_date(name: str, scope: Scope) -> None:
     own = name.startswith("cp") is (scope is CP)
     dark = [rolled(s, NAMES) for s in (30, 60)]

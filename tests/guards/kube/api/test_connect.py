@@ -40,6 +40,7 @@ def environ(*files: Path) -> dict[str, str]:
     return {"KUBECONFIG": os.pathsep.join(str(file) for file in files)}
 
 
+@pytest.mark.thorough
 def test_first_kubeconfig_file_with_a_current_context_selects_the_context(tmp_path: Path) -> None:
     none = kubeconfig(tmp_path / "none", "other", None)
     empty = kubeconfig(tmp_path / "empty", "another", "")

@@ -89,6 +89,7 @@ def test_machines_of_old_infrastructure_kind_are_outdated_after_template_changes
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch"])
+@pytest.mark.thorough
 def test_poll_reports_a_pools_state_as_unknown_if_rbac_denies_reading_its_infrastructure_machines(
     verb: str, serve: Serve, clock: StandingClock
 ) -> None:
@@ -165,6 +166,7 @@ def test_poll_does_not_follow_an_infrastructure_ref_that_points_to_another_kind_
     assert {request.path for request in server.seen if "secret" in request.path.lower()} == set()
 
 
+@pytest.mark.thorough
 def test_resource_name_of_kind_comes_from_discovery(serve: Serve, clock: StandingClock) -> None:
     path = f"{INFRASTRUCTURE}/v1/boxen"
     server = serve(**{path: [infrastructure_machine("cp-1-metal", "Box", "v1", "box-0")]})
@@ -196,6 +198,7 @@ def test_poll_switches_to_new_api_version_of_infrastructure_kind_when_old_one_is
 # what is not in a list
 
 
+@pytest.mark.thorough
 def test_outdated_machine_is_detected_even_if_its_config_or_infrastructure_lacks_the_cluster_label(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -218,6 +221,7 @@ def test_outdated_machine_is_detected_even_if_its_config_or_infrastructure_lacks
     assert not any("-metal" in one or "-config" in one for one in server.asked()[asked:]), "asked for once"
 
 
+@pytest.mark.thorough
 def test_missing_bootstrap_config_or_infrastructure_machine_does_not_make_a_machine_outdated(
     serve: Serve, clock: StandingClock
 ) -> None:
@@ -227,6 +231,7 @@ def test_missing_bootstrap_config_or_infrastructure_machine_does_not_make_a_mach
     assert {f"get metalmachines/{name}-metal" for name in NAMES} < set(server.asked())
 
 
+@pytest.mark.thorough
 def test_infrastructure_of_deleting_machine_is_not_fetched(serve: Serve, clock: StandingClock) -> None:
     server = serve(**{METAL: [infrastructure_machine(f"{name}-metal") for name in NAMES[1:]]})
     server.objects[f"{CAPI}/v1beta2/machines"][0]["metadata"]["deletionTimestamp"] = "2026-01-01T11:59:00Z"
@@ -327,6 +332,7 @@ def test_every_machine_is_checked_against_the_required_conditions_parameter(serv
     assert {each.unmet for each in observer(serve(), clock).poll().machines} == {()}
 
 
+@pytest.mark.thorough
 def test_worker_is_orphaned_if_the_machine_set_that_owns_it_is_not_found(serve: Serve, clock: StandingClock) -> None:
     server = serve()
     server.objects[f"{CAPI}/v1beta2/machines"][5]["metadata"]["ownerReferences"] = owned_by("MachineSet", "set-9")
