@@ -12,6 +12,7 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.errors import NotServed
+from workflows.doctor.facts import Facts
 from workflows.exporter.command import export_files
 from workflows.exporter.gate_notes import crd_first
 from workflows.exporter.overlay import BUNDLE
@@ -50,15 +51,15 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], 
     return [Step(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
 
 
-def apply_step(client: Client, site: Site, root: Path, kubeconfig: str | None) -> Step:
+def apply_step(client: Client, facts: Facts, root: Path, kubeconfig: str | None) -> Step:
     if not shutil.which("kubectl"):
         raise Problem(Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply")
-    wanted = objects.exported(site)
+    wanted = objects.exported(facts.site)
     missing = [each for each in wanted if not _exists(client, each)]
     details = [f"create {line}" for line in objects.by_kind(missing)]
     if len(missing) < len(wanted):
         details.append(f"bring {plural(len(wanted) - len(missing), 'existing object')} in line with the files")
-    run = partial(_apply, client, site, root / BUNDLE, kubeconfig)
+    run = partial(_apply, client, facts, root / BUNDLE, kubeconfig)
     return Step(f"Apply {root / BUNDLE} to the management cluster", run, tuple(details))
 
 
@@ -72,10 +73,10 @@ def _exists(client: Client, reference: objects.Reference) -> bool:
         raise Problem(error.exit, f"{error} Nothing was changed. Next: {advice}") from error
 
 
-def _apply(client: Client, site: Site, folder: Path, kubeconfig: str | None) -> None:
+def _apply(client: Client, facts: Facts, folder: Path, kubeconfig: str | None) -> None:
     built = _kubectl(["kustomize", str(folder.absolute())])
-    gates.require_safe_apply(client, site)  # a commit may have arrived while the operator was reading
-    if site.enforced:
+    gates.require_safe_apply(client, facts)  # a commit may have arrived while the operator was reading
+    if facts.site.enforced:
         register.install(client)
     where = ["--kubeconfig", kubeconfig] if kubeconfig else []
     if client.connection.context != IN_CLUSTER:  # the context that was shown, even if the current one has changed

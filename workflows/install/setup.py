@@ -65,7 +65,7 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
             steps.append(step)
             notes += storage_notes
     if asked.applies:
-        steps.append(manifests.apply_step(client, site, root, kubeconfig))
+        steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if asked.shortens_sync_period:
         steps += sync_period.shorten_steps(client, controllers, site)
     return Setup(site, steps, notes)
