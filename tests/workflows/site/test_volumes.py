@@ -6,6 +6,7 @@ import yaml
 from guards.flags import read_site_values
 from guards.shared.volumes import Data, Declaration, parse_volumes
 from tests.support.connect.sites import cluster, config
+from workflows.exporter.volume_notes import doubtful_volumes
 from workflows.manifests.settings_text import as_yaml
 from workflows.site import SiteError, load
 
@@ -56,3 +57,8 @@ def test_a_clusters_lines_reach_only_its_own_runs_and_replace_the_top_level_ones
 def test_a_line_that_would_protect_nothing_is_an_error(tmp_path, keys, named):
     with pytest.raises(SiteError, match=named):
         loaded(tmp_path, **keys)
+
+
+def test_an_external_ceph_behind_rook_gets_no_warning(tmp_path):
+    site = loaded(tmp_path, volumes=[NFS | {"driver": "rook-ceph.rbd.csi.ceph.com"}])
+    assert list(doubtful_volumes(site)) == []
