@@ -13,7 +13,7 @@ from guards.kube.argo.triggered import triggered_run
 from guards.shared.naming import WORKFLOW_TEMPLATE, run_metadata
 from tests.system.cluster.management import SITE, Management, Object, wait_for, wait_for_lab
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 NAMESPACE, CLUSTER = "postponed", "nobody"
 Start = Callable[[Management], str]

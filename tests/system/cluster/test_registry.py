@@ -12,7 +12,7 @@ from ci.image.build import build_for
 from tests.support import registry
 from tests.system.cluster.management import Management
 
-pytestmark = pytest.mark.cluster("pods")
+pytestmark = [pytest.mark.cluster("pods"), pytest.mark.deep]
 
 
 def pulled(folder: Path) -> tuple[str, str]:

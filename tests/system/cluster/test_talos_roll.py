@@ -15,7 +15,7 @@ from tests.system.cluster.recording import Recording, is_ready, recording
 from workflows.live.run import read_run
 from workflows.report.slots import slots
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @dataclass(frozen=True)
@@ -138,7 +138,6 @@ def pod_deleted(management: Management, lab: str) -> tuple[Run, Recording]:
         return run.ended(420), seen
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(pod_deleted)
 def test_step_is_retried_and_succeeds_after_its_pod_is_deleted(played: tuple[Run, Recording]) -> None:
     run, seen = played

@@ -9,7 +9,7 @@ from guards.shared.workload_access import KUBECONFIGS, LOCAL_VOLUMES
 from tests.support.storage.cloudnativepg import on
 from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab, NewLab
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 def connect(lab: Lab) -> None:
