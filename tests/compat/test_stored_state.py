@@ -290,7 +290,8 @@ def test_report_reads_a_finished_workflow_with_rounds_and_hooks() -> None:
         ("control-plane", 1),
         ("workers", 1),
     ]
-    assert (found.run.exit, "afterMachine hook purge failed" in found.run.reason) == (3, True)
+    assert found.run.exit == 3
+    assert "afterMachine hook purge failed" in found.run.reason
 
 
 @pytest.mark.parametrize("release", [WITH_EXPIRY, WITH_FINDINGS])

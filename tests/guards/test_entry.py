@@ -121,7 +121,8 @@ def test_step_exits_with_code_75_on_sigterm_and_130_on_sigint(
     assert signal.getsignal(sent) is entry._too_late, "a second one must not break off the last word"
     at_the_latest, started = timers
     assert at_the_latest.arguments == (entry.LONGEST_GOODBYE, os._exit, (code,))
-    assert (at_the_latest.daemon, started) == (True, "started")
+    assert at_the_latest.daemon is True
+    assert started == "started"
 
 
 def test_argo_outputs_are_written_only_inside_a_workflow_pod(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -30,7 +30,8 @@ def test_install_script_reuses_or_unlinks_a_symlinked_venv_but_never_modifies_it
     venv.symlink_to(shared)
     subprocess.run([install], env=os.environ | {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}"}, check=True)
     assert [each.name for each in shared.iterdir()] == ["bin"]
-    assert (venv.is_symlink(), (venv / "synced").exists()) == (matches_lock, not matches_lock)
+    assert venv.is_symlink() == matches_lock
+    assert (venv / "synced").exists() == (not matches_lock)
 
 
 @pytest.mark.parametrize(

@@ -62,7 +62,8 @@ def test_check_evaluates_every_object_exactly_once_whatever_its_size(server: Pag
     assert len(sizes) == 1 or passed.seen == f"all {len(sizes)} Volume objects"
     server.unhealthy = max(reversed(range(len(sizes))), key=sizes.__getitem__)
     failed = server.check()
-    assert (failed.state, f"storage/v{server.unhealthy} " in failed.seen) == (State.FAILING, True)
+    assert failed.state == State.FAILING
+    assert f"storage/v{server.unhealthy} " in failed.seen
 
 
 def test_small_objects_are_listed_with_the_maximum_page_size(server: Paginated) -> None:
@@ -98,7 +99,8 @@ def test_check_memory_use_does_not_grow_with_the_number_of_listed_objects(source
         outcome, peak = evaluate(), tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
-    assert (outcome.seen, peak < 10 * MIB) == ("all 40 Volume objects", True)
+    assert outcome.seen == "all 40 Volume objects"
+    assert peak < 10 * MIB
 
 
 def test_object_fetched_by_name_may_be_larger_than_the_size_limit_of_a_list_page(source: Source) -> None:
@@ -109,4 +111,6 @@ def test_object_fetched_by_name_may_be_larger_than_the_size_limit_of_a_list_page
 def test_check_fails_if_a_single_object_exceeds_the_size_limit(server: Paginated) -> None:
     server.sizes = [100, 8 * MIB]
     outcome = server.check()
-    assert (outcome.state, "for a single Volume" in outcome.seen, server.limits[-1]) == (State.FAILING, True, 1)
+    assert outcome.state == State.FAILING
+    assert "for a single Volume" in outcome.seen
+    assert server.limits[-1] == 1

@@ -113,7 +113,8 @@ def test_check_with_allow_empty_still_fails_if_its_namespace_does_not_exist(
 ) -> None:
     source.script = [listing(), answer]
     outcome = source.evaluator(volumes(namespace="storage", allow_empty=True))()
-    assert (outcome.state, "storage" in outcome.seen) == (state, True)
+    assert outcome.state == state
+    assert "storage" in outcome.seen
     assert source.seen[1].path == "/api/v1/namespaces/storage"
 
 
@@ -159,7 +160,9 @@ def test_check_fails_if_its_kubeconfig_is_incomplete_insecure_or_uses_plugins_or
 def test_malformed_kubeconfig_fails_the_check_without_leaking_its_content(source: Source, content: bytes) -> None:
     source.secrets[KUBECONFIGS, KEY] = content
     outcome = source.evaluator(volumes())()
-    assert (outcome.state, KEY in outcome.seen, TOKEN in outcome.seen) == (State.FAILING, True, False)
+    assert outcome.state == State.FAILING
+    assert KEY in outcome.seen
+    assert TOKEN not in outcome.seen
 
 
 def test_token_is_not_sent_to_server_with_untrusted_certificate(source: Source) -> None:

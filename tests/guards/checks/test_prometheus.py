@@ -74,7 +74,8 @@ def test_health_check_fails_if_the_prometheus_response_is_marked_as_partial(
     source.secrets["prom", "ca.crt"] = AUTHORITY.crt
     source.script = [reply(200, vector("1") | fields, **headers)]
     outcome = source.evaluator(PrometheusCheck(source.url, "up", "prom"))()
-    assert (outcome.state, marker in outcome.seen) == (State.FAILING, True)
+    assert outcome.state == State.FAILING
+    assert marker in outcome.seen
 
 
 @pytest.mark.parametrize(
@@ -101,7 +102,8 @@ def check(source: Source) -> PrometheusCheck:
 def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1", "0"))]
     outcome = source.evaluator(check)()
-    assert (outcome.state, '{osd="1"} is 0' in outcome.seen) == (State.FAILING, True)
+    assert outcome.state == State.FAILING
+    assert '{osd="1"} is 0' in outcome.seen
     request = urlsplit(source.seen[0].path)
     assert (request.path, parse_qs(request.query)["query"]) == ("/prefix/api/v1/query", [check.query])
     assert source.seen[0].headers["authorization"] == f"Bearer {TOKEN}"
@@ -110,7 +112,9 @@ def test_promql_query_is_sent_unchanged_with_the_bearer_token(source: Source, ch
 def test_redirect_is_not_followed_and_its_body_is_not_reported(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(302, TOKEN.encode(), Location=f"{source.url}/other"), reply(200, vector("1"))]
     outcome = source.evaluator(check)()
-    assert (outcome.state, len(source.seen), TOKEN in outcome.seen) == (State.UNKNOWN, 1, False)
+    assert outcome.state == State.UNKNOWN
+    assert len(source.seen) == 1
+    assert TOKEN not in outcome.seen
 
 
 def test_check_result_omits_the_bearer_token_if_the_server_repeats_it_in_an_error(
@@ -133,7 +137,8 @@ def test_check_result_is_unknown_if_prometheus_closes_the_connection(source: Sou
 def test_prometheus_check_fails_if_the_query_response_is_too_large(source: Source, check: PrometheusCheck) -> None:
     source.script = [reply(200, vector("1") | {"padding": "x" * 2 * 1024 * 1024})]
     outcome = source.evaluator(check)()
-    assert (outcome.state, "aggregate" in outcome.seen) == (State.FAILING, True)
+    assert outcome.state == State.FAILING
+    assert "aggregate" in outcome.seen
 
 
 @pytest.mark.thorough
@@ -183,4 +188,6 @@ def test_check_with_incomplete_or_invalid_basic_auth_credentials_fails_without_a
 ) -> None:
     source.secrets |= LOGIN | {("prom", "token"): b"", ("prom", key): value}
     outcome = source.evaluator(check)()
-    assert (outcome.state, named in outcome.seen, source.connections) == (State.FAILING, True, [])
+    assert outcome.state == State.FAILING
+    assert named in outcome.seen
+    assert source.connections == []

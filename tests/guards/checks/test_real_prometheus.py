@@ -132,4 +132,5 @@ def test_drbd_query_fails_if_a_copy_is_stale_or_missing(server: Server) -> None:
 
 def test_check_does_not_pass_if_the_prometheus_password_is_wrong(server: Server) -> None:
     outcome = server.query("vector(1)", password=b"wrong")
-    assert (outcome.state, "HTTP 401" in outcome.seen) == (State.UNKNOWN, True)
+    assert outcome.state == State.UNKNOWN
+    assert "HTTP 401" in outcome.seen

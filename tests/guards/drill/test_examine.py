@@ -64,7 +64,8 @@ def test_unreadable_cluster_fails_and_the_checks_are_still_evaluated(
 
     monkeypatch.setattr("guards.drill.examine.Observer.poll", fail)
     rows, _ = drill(cluster, {"check a": lambda: Outcome(State.PASSING, "")})
-    assert (rows["cluster"].result, rows["cluster"].next.startswith(command)) == ("bad", True)
+    assert rows["cluster"].result == "bad"
+    assert rows["cluster"].next.startswith(command)
     assert rows["check a"] == DrillRow("check a", "good", "passes")
 
 
@@ -78,7 +79,9 @@ def test_unreadable_cluster_fails_and_the_checks_are_still_evaluated(
 )
 def test_check_that_does_not_pass_fails(cluster: Simulation, state: State, seen: str, said: str, verb: str) -> None:
     row = drill(cluster, {"check a": lambda: Outcome(state, seen)})[0]["check a"]
-    assert (row.result, row.seen.startswith(said), row.next.split()[1]) == ("bad", True, verb)
+    assert row.result == "bad"
+    assert row.seen.startswith(said)
+    assert row.next.split()[1] == verb
 
 
 @pytest.mark.parametrize(
@@ -100,7 +103,9 @@ def test_precondition_is_evaluated_for_pools_that_are_up_to_date(
     monkeypatch.setattr("guards.probes.references.references", probe)
     monkeypatch.setattr("guards.probes.successors.evident", lambda *_: ())
     row = drill(cluster, preconditions="references", waive=waive)[0]["precondition references"]
-    assert (row.result, said in row.seen, bool(row.next)) == (result, True, result != "good"), row
+    assert row.result == result, row
+    assert said in row.seen, row
+    assert bool(row.next) == (result != "good"), row
 
 
 @pytest.mark.parametrize(("why", "result"), [(None, "good"), ("ntfy answered 403", "bad")])
@@ -118,7 +123,10 @@ def test_each_hook_gets_a_machine_of_its_own_pool_which_is_its_own_successor(clu
         calls.pop(n) for n in ("before-machine-drain", "after-machine-confirm", "after-rollout-tell")
     )
     machine = next(each for each in poller(cluster).poll().machines if each.name == before["machine"])
-    assert (calls, WORKERS in machine.name, before["pool"], before["node"]) == ({}, True, WORKERS, machine.node)
+    assert calls == {}
+    assert WORKERS in machine.name
+    assert before["pool"] == WORKERS
+    assert before["node"] == machine.node
     assert (before["successor"], after["successor"], after["successor_node"]) == ("", machine.name, machine.node)
     assert (last["machine"], last["outcome"], before["outcome"]) == ("", "succeeded", "")
     assert {each["dry_run"] for each in (before, after, last)} == {"true"}

@@ -103,7 +103,8 @@ def test_cause_is_a_warning_that_the_pod_has_not_got_past(phase: str, message: s
 )
 def test_only_a_trial_that_succeeded_passes(nodes: Any, code: Exit, said: str) -> None:
     result = Argo(*nodes).verdict()
-    assert (result.exit, said in result.sentence) == (code, True), result
+    assert result.exit == code, result
+    assert said in result.sentence, result
 
 
 @pytest.mark.parametrize("nodes", [[], [node(TRIAL.template, "Running")], [node("try", "Succeeded") | {"inputs": {}}]])
@@ -124,7 +125,9 @@ def test_drill_gives_up_early_on_a_pod_that_cannot_start(drill: bool, seconds: i
     nodes = node(TRIAL.template, "Pending"), node("drill", "Succeeded", rows=encode_rows([GOOD]))
     argo = Argo(*nodes, events=[MOUNT])
     result = argo.verdict(drill=drill)
-    assert (result.exit, argo.waited, "create secret generic token" in result.sentence) == (Exit.REFUSED, seconds, True)
+    assert result.exit == Exit.REFUSED
+    assert argo.waited == seconds
+    assert "create secret generic token" in result.sentence
 
 
 def test_failed_check_fails_a_drill_without_hooks() -> None:
@@ -176,11 +179,9 @@ def test_command_passes_only_on_the_verdict_of_a_drill_that_succeeded(nodes: Any
 def test_table_ends_a_row_with_its_command_and_prints_no_control_character() -> None:
     rows = [GOOD, DrillRow("check a", "bad", "one\ntwo\x1b", "fix it")]
     found = [line for line, _ in lines(rows)]
-    assert (found[:2], found[-1], "\x1b" in found[2]) == (
-        ["✔ cluster  read", "✖ check a  one"],
-        " " * 11 + "next: fix it",
-        False,
-    )
+    assert found[:2] == ["✔ cluster  read", "✖ check a  one"]
+    assert found[-1] == " " * 11 + "next: fix it"
+    assert "\x1b" not in found[2]
 
 
 @pytest.mark.parametrize(

@@ -122,7 +122,8 @@ def test_the_image_factory_gets_its_own_advice(
 ) -> None:
     server.script = [reply(code)]
     (only,) = live.evaluated(live.talos(server.url, image=image), version="")
-    assert (only.status, advice in only.text) == (status, True)
+    assert only.status == status
+    assert advice in only.text
 
 
 @pytest.mark.parametrize(

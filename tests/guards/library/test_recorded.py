@@ -116,7 +116,9 @@ def test_two_workers_down_exceed_the_budget_of_the_workers(recording: Recording)
     recording.down(recording.workers[:2])
     cluster = recording.cluster()
     result = guards.within_budget(cluster)
-    assert (bool(result), result.exit_code, rules(result)) == (False, 3, {"G2"})
+    assert not result
+    assert result.exit_code == 3
+    assert rules(result) == {"G2"}
     assert all(each["metadata"]["name"] in result.message for each in recording.workers[:2])
     assert guards.within_budget(cluster, scope="control-plane")
     assert guards.within_budget(cluster, max_unavailable=2)

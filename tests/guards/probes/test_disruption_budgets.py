@@ -147,7 +147,8 @@ def test_blocking_disruption_budget_is_ignored_if_machine_has_drain_timeout_or_s
 def test_precondition_result_is_unknown_when_workload_cluster_returns_an_error(workload: Source, code: int) -> None:
     workload.script = [failure(code, f"rejected {TOKEN}")]
     (found,) = evaluated(workload, old("w-1"))
-    assert (found.status, TOKEN in found.text) == (Status.UNKNOWN, False)
+    assert found.status == Status.UNKNOWN
+    assert TOKEN not in found.text
 
 
 @pytest.mark.thorough
@@ -157,7 +158,8 @@ def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
     monkeypatch.setattr("guards.probes.volumes.SECONDS", 0.2)
     workload.script = [workload.hold]
     (found,) = evaluated(workload, old("w-1"))
-    assert (found.status, "no result within 0s" in found.text) == (Status.UNKNOWN, True)
+    assert found.status == Status.UNKNOWN
+    assert "no result within 0s" in found.text
 
 
 def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or_not_read_only(
@@ -180,7 +182,8 @@ def test_precondition_result_is_unknown_if_the_workload_kubeconfig_is_missing_or
 )
 def test_budget_that_an_operator_lifts_gets_the_pattern_that_waives_it(name: str, owner: str, advice: str) -> None:
     (found,) = obstacles([probe.read_budget(budget(name, {"minAvailable": 1}))], [probe.read_pod(pod(owner=owner))])
-    assert (found.status, advice in advised("", [found.fix])) == (Status.FAILED, True)
+    assert found.status == Status.FAILED
+    assert advice in advised("", [found.fix])
 
 
 @pytest.mark.parametrize(("other", "advice"), [("orders", "disruption-budget/apps/*-primary"), ("stock", "enablePDB")])

@@ -72,7 +72,8 @@ def test_precondition_passes_with_one_list_request_per_kind_when_all_templates_e
 def test_precondition_fails_and_names_the_template_if_a_referenced_template_is_missing(lab, kind, name, pool):
     del lab.templates[kind, name]
     assert lab.results() == [("missing-template", Status.FAILED, pool, name)]
-    assert (f"{kind} {name}" in lab.outcomes()[0].text, permitted(lab.probed())) == (True, [])
+    assert f"{kind} {name}" in lab.outcomes()[0].text
+    assert permitted(lab.probed()) == []
 
 
 def test_template_is_reported_as_missing_even_if_one_of_another_kind_has_the_same_name(lab):
@@ -97,7 +98,9 @@ def test_no_permit_is_granted_if_the_kind_in_an_infrastructure_ref_is_misspelt(l
     lab.machine["infrastructureRef"]["kind"] = "Metal3MashineTemplate"
     lab.unserved.add("Metal3MashineTemplate")
     (only,) = lab.outcomes()
-    assert (only.rule, "Metal3MashineTemplate" in only.text, permitted(lab.probed())) == ("missing-template", True, [])
+    assert only.rule == "missing-template"
+    assert "Metal3MashineTemplate" in only.text
+    assert permitted(lab.probed()) == []
 
 
 @pytest.mark.parametrize("kind", [METAL3, BOOTSTRAP, DATA])
@@ -166,7 +169,8 @@ DATA_KEYS = dict.fromkeys(("value", "userData", "metaData", "networkData"), PASS
 def test_precondition_fails_if_a_referenced_secret_does_not_exist(lab, pool, refer):
     refer(lab)
     assert lab.results() == [("missing-secret", Status.FAILED, pool, "vault")]
-    assert ("vault" in lab.outcomes()[0].text, permitted(lab.probed())) == (True, [])
+    assert "vault" in lab.outcomes()[0].text
+    assert permitted(lab.probed()) == []
     lab.secrets[lab.home, "vault"] = DATA_KEYS
     assert lab.results() == []
 
@@ -187,7 +191,8 @@ def test_missing_key_is_reported_if_a_template_refers_to_two_keys_of_the_same_se
     lab.spec(BOOTSTRAP, "workers-2").update(files(*({"contentFrom": from_secret(key)} for key in ("first", "second"))))
     lab.secrets[lab.home, "vault"] = {"first": ""}
     (only,) = lab.outcomes()
-    assert ("second" in only.text, "first" in only.text) == (True, False)
+    assert "second" in only.text
+    assert "first" not in only.text
 
 
 @pytest.mark.parametrize(("pool", "refer"), **cases(SECRETS))
@@ -219,7 +224,8 @@ MALFORMED = {
 def test_malformed_template_gives_unknown_result_without_revealing_its_content(lab, fields):
     lab.spec(BOOTSTRAP, "workers-2").update(fields)
     (only,) = lab.outcomes()
-    assert (only.status, "hunter2" in only.text) == (Status.UNKNOWN, False), only.text
+    assert only.status == Status.UNKNOWN, only.text
+    assert "hunter2" not in only.text, only.text
 
 
 @pytest.mark.parametrize(

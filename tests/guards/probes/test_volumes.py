@@ -89,7 +89,9 @@ def test_a_machine_with_data_is_held_until_its_claim_is_waived(put, machine, sta
     waiver = put(machine)
     poll = probed(**state)
     (wait,) = held(poll)
-    assert (permitted(poll), wait.urgent, reasons_not_to_start(poll)) == ([], True, [])
+    assert permitted(poll) == []
+    assert wait.urgent is True
+    assert reasons_not_to_start(poll) == []
     assert f"add {waiver} to preconditions.waive, export and sync; then stop the run: capi-rollout stop" in str(
         wait.finding
     )

@@ -73,7 +73,10 @@ class Step(ApiServer):
 
 def assert_withheld(verdict, text, seconds=2, rule="gate"):
     *earlier, finding = verdict.findings
-    assert (verdict.exit, verdict.relist, tuple(earlier), finding.rule) == (None, False, WAIT.findings, rule)
+    assert verdict.exit is None
+    assert verdict.relist is False
+    assert tuple(earlier) == WAIT.findings
+    assert finding.rule == rule
     assert finding.text.startswith("no permit is granted: ")
     assert text in finding.advised
     assert verdict.poll_within == timedelta(seconds=seconds)
@@ -407,7 +410,9 @@ def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_n
     step.policy = None
     verdict = step.finish(Exit.REFUSED)
     assert verdict.sentence.startswith("Result X; no admission policy rejected the probe")
-    assert (verdict.sentence.endswith("[gate]."), bool(verdict.commands), step.waits) == (True, True, [5])
+    assert verdict.sentence.endswith("[gate].")
+    assert verdict.commands
+    assert step.waits == [5]
 
 
 @pytest.mark.parametrize(

@@ -141,8 +141,10 @@ def test_renewal_after_a_failed_request_asks_for_no_new_lists(step: Step) -> Non
 
 
 def test_expired_permit_is_revoked_and_then_needs_a_whole_new_grant(step: Step) -> None:
-    assert (poll_at(step, 85, whole=True).relist, step.unrevoked) == (True, [])
-    assert (poll_at(step, 86).relist, step.unrevoked) == (True, [])
+    assert poll_at(step, 85, whole=True).relist is True
+    assert step.unrevoked == []
+    assert poll_at(step, 86).relist is True
+    assert step.unrevoked == []
     poll_at(step, 87, whole=True)
     assert [(each.granted_at, each.expires_at) for each in step.gate.permits] == [(after(87), after(172))]
     assert [each.granted for each in step.events if isinstance(each, PermitChanged)] == [True, False, True]
@@ -193,7 +195,8 @@ def test_pool_is_tied_to_its_spec_until_the_grace_period_after_its_permit_expire
 def test_no_permit_is_granted_under_a_tie_that_could_end_before_the_permit_is_stored() -> None:
     step = Step(w=OLD)
     poll_at(step, 0, whole=True)
-    assert (poll_at(step, 140, whole=True).relist, step.unrevoked) == (True, [])
+    assert poll_at(step, 140, whole=True).relist is True
+    assert step.unrevoked == []
     poll_at(step, 141, whole=True)
     assert step.unrevoked == [W2]
 
@@ -252,7 +255,8 @@ def test_without_a_working_clock_the_run_says_so_and_writes_no_expiry(error: tim
     step.clock_error = error
     poll_at(step, 0, whole=True)
     (finding,) = poll_at(step, 0, whole=True).findings
-    assert (finding.text.startswith("permits do not expire: "), why in finding.text) == (True, True)
+    assert finding.text.startswith("permits do not expire: ")
+    assert why in finding.text
     assert (expiries(step), step.gate.current_sets_expire_at) == ([None], None)
     poll_at(step, 60, whole=True)
     assert expiries(step) == [None]
@@ -278,7 +282,8 @@ def test_override_counts_until_the_grace_period_after_its_expiry(expired: int, c
         override(*each, expires_at=after(-expired)) for each in (("Machine", "cp-1"), ("MachineDeployment", "w"))
     ]
     poll = make_poll(cp=OLD, w=OLD, overrides=overrides)
-    assert (bool(counted(poll)), is_open(poll.snapshot, poll.pools[1])) == (counts, counts)
+    assert bool(counted(poll)) == counts
+    assert is_open(poll.snapshot, poll.pools[1]) == counts
 
 
 def test_expired_override_still_explains_the_removal_that_it_admitted() -> None:

@@ -115,7 +115,8 @@ def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_a
         api.edit_gate(records=replace(api.gate.records, cluster_uid="another"))
     assert revoke(api, api, api.parameters, "waiting", last) == ""
     assert [each.name for each in api.gate.records.replacements if each.departed_at] == names
-    assert (api.gate.message, "get attention" in api.requests) == ("waiting", False)
+    assert api.gate.message == "waiting"
+    assert "get attention" not in api.requests
 
 
 @pytest.mark.parametrize(("error", "settled"), [(None, True), (Forbidden("no"), True), (Unreachable("down"), False)])

@@ -80,7 +80,9 @@ def test_pod_that_shows_replacements_in_the_argo_ui_skips_abandoned_ones_and_tho
 @pytest.mark.parametrize("announced", [True, False])
 def test_pod_waiting_for_the_next_machine_replacement_exits_when_the_supervising_step_ends(step, code, announced):
     pod = Pod(lease(ended=announced), step=step)
-    assert (pod.result.exit, pod.outputs, pod.seconds >= SILENCE.seconds) == (code, {}, not announced)
+    assert pod.result.exit == code
+    assert pod.outputs == {}
+    assert (pod.seconds >= SILENCE.seconds) == (not announced)
 
 
 def test_argo_ui_shows_a_machine_even_if_the_supervising_step_ended_just_after_adding_it_to_the_lease():

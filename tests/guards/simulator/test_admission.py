@@ -103,7 +103,9 @@ def test_controller_retries_an_admitted_but_failed_machine_delete_without_a_new_
     machine.delete_fails = True
     permit_edits.override(world, "Machine/cp-1")
     assert removed(world, 60) == []
-    assert (machine.annotations[ETCD_LEAVING], machine.ready(), world.etcd.member_of(machine)) == ("true", True, None)
+    assert machine.annotations[ETCD_LEAVING] == "true"
+    assert machine.ready() is True
+    assert world.etcd.member_of(machine) is None
     permit_edits.patch(world, overrides={})
     machine.delete_fails = False
     assert removed(world) == ["cp-1"]

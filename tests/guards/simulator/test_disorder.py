@@ -46,7 +46,8 @@ def test_simulator_can_drop_and_restore_fields_of_a_machines_status(simulation: 
     for missing, gone in (("Ready", "Unknown"), (gaps.CONDITIONS, "Unknown"), (gaps.ADDRESSES, "True")):
         gaps.lose(simulation, record, missing)
         seen = machines(simulation, WORKERS)[0]
-        assert (ready(seen), "addresses" in seen["status"]) == (gone, missing != gaps.ADDRESSES)
+        assert ready(seen) == gone
+        assert ("addresses" in seen["status"]) == (missing != gaps.ADDRESSES)
         gaps.find_again(simulation, record)
         assert simulation.get(MACHINE, NAMESPACE, FIRST)["status"] == whole
 
@@ -103,7 +104,8 @@ def test_dead_etcd_member_is_not_removed_if_a_new_machine_reuses_its_host_name(s
     delete(simulation, f"{CP}-3")
     run_until_rolled(simulation, CP)
     new = target(simulation, f"{CP}-4")
-    assert (new.node, new.addresses != old.addresses) == (old.node, True)
+    assert new.node == old.node
+    assert new.addresses != old.addresses
     simulation.etcd.audited = True
     simulation.poke(simulation.control_plane)
     simulation.advance(60)

@@ -205,7 +205,8 @@ def test_provider_removes_etcd_member_before_deleting_the_machine() -> None:
     simulation.advance(60, lambda: any(m.deleted for m in simulation.machines()))
     first = simulation.machine(f"{CP}-1")
     assert first is not None
-    assert (names(simulation), first.powered) == (["2", "3"], True)
+    assert names(simulation) == ["2", "3"]
+    assert first.powered is True
 
 
 def test_learner_is_promoted_only_while_etcd_has_quorum() -> None:

@@ -127,7 +127,8 @@ def test_hook_never_releases_a_machine_that_etcd_needs(fault) -> None:
     fault(world, "cp-2")
     world.advance(3600)
     assert KUBEADM_HOOK in world.machine("cp-1").annotations
-    assert (members(world), world.etcd_quorum_lost) == (ORIGINAL, False)
+    assert members(world) == ORIGINAL
+    assert world.etcd_quorum_lost is False
 
 
 def test_no_machine_is_created_while_another_one_is_off() -> None:

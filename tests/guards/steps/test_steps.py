@@ -111,7 +111,8 @@ def test_step_refuses_to_start_if_the_cluster_has_the_hold_annotation() -> None:
     simulation = rolling()
     simulation.cluster.annotations["capi-rollout/hold"] = "storage maintenance"
     ending = Run(simulation).step("workers")
-    assert (ending.exit, "[hold]" in ending.sentence) == (Exit.REFUSED, True)
+    assert ending.exit == Exit.REFUSED
+    assert "[hold]" in ending.sentence
 
 
 # the management API goes away

@@ -45,7 +45,8 @@ def test_a_budget_violation_is_reported_with_pause_commands() -> None:
     bench = Bench().roll()
     bench.simulation.at(MINUTE, lambda: faults.power_loss(bench.simulation, f"{WORKERS}-3"))
     result = bench.run()
-    assert (result.exit, "[G2]" in result.sentence) == (Exit.REFUSED, True), bench.text
+    assert result.exit == Exit.REFUSED, bench.text
+    assert "[G2]" in result.sentence, bench.text
     assert result.commands
 
 

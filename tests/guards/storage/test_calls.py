@@ -26,7 +26,8 @@ def test_storage_steps_get_their_entry_and_a_users_hook_still_gets_the_only_othe
     confirm, step = lab.called(AFTER)
     assert (confirm.values["prepared"], step.values["prepared"]) == ("result of announce", f"result of {STEP}")
     assert [call.phase for call in lab.calls if call.values.get(ENTRY) == STORAGE] == [BEFORE, AFTER, END]
-    assert (bool(step.values[GONE_AT]), GONE_AT in confirm.values) == (True, False)
+    assert step.values[GONE_AT]
+    assert GONE_AT not in confirm.values
 
 
 def test_storage_step_never_gets_the_result_of_a_users_hook():

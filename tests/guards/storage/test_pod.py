@@ -95,18 +95,21 @@ def test_missing_kubeconfig_fails_before_the_machine_goes_and_names_connect(work
 def test_missing_permission_fails_before_the_machine_goes(workload, verb, right):
     workload.may.remove((right, "deployments"))
     code, message = workload.run(verb)
-    assert (code, f"may not {right} deployments in rook-ceph; next: capi-rollout connect" in message) == (3, True)
+    assert code == 3
+    assert f"may not {right} deployments in rook-ceph; next: capi-rollout connect" in message
 
 
 def test_admin_kubeconfig_is_refused_as_the_read_only_one(workload):
     workload.may.add(("list", "secrets"))
     code, message = workload.run("beforeMachine")
-    assert (code, "may list secrets" in message) == (3, True)
+    assert code == 3
+    assert "may list secrets" in message
 
 
 def test_refusal_after_a_machine_reaches_argo_and_the_log_has_the_way_out(workload, capsys):
     code, message = workload.run("afterMachine", **{SKIP: "kubectl patch it"})
-    assert (code, "the record of what rook kept on w-1 is missing" in message) == (3, True)
+    assert code == 3
+    assert "the record of what rook kept on w-1 is missing" in message
     assert capsys.readouterr().out.endswith("skip the afterMachine hooks of w-1: kubectl patch it\n")
 
 
@@ -123,7 +126,8 @@ def test_remedies_of_a_refusal_reach_the_run_as_data_and_name_their_cluster(work
 
 def test_call_without_an_entry_names_the_fix(workload):
     code, message = workload.run("afterMachine", **{ENTRY: ""})
-    assert (code, "capi-rollout export" in message) == (Exit.CONTRACT, True)
+    assert code == Exit.CONTRACT
+    assert "capi-rollout export" in message
 
 
 @pytest.mark.thorough

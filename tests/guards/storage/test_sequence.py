@@ -74,7 +74,8 @@ class World:
     def refuses(self, text: str, **values: str) -> None:
         with pytest.raises(Refused, match=text):
             self.after(**values)
-        assert (self.discarded, self.flagged) == ({}, False)
+        assert self.discarded == {}
+        assert self.flagged is False
 
     def sleep(self, seconds: float) -> None:
         self.seconds += seconds
@@ -124,7 +125,8 @@ def test_only_the_recorded_disks_are_discarded_once_the_grace_period_has_passed(
     assert world.flagged
     world.disks.append("new")
     world.after()
-    assert (world.discarded, world.flagged) == ({"a": (300, 0), "b": (300, 0)}, False)
+    assert world.discarded == {"a": (300, 0), "b": (300, 0)}
+    assert world.flagged is False
 
 
 @pytest.mark.parametrize(
@@ -167,7 +169,9 @@ def test_scale_down_waits_the_grace_period_from_when_the_machine_was_gone():
 def test_kept_disks_and_in_place_updates_discard_nothing_whether_the_disks_return_or_not(entry, successor):
     world = World(entry).before()
     world.after(successor=successor)
-    assert (world.discarded, world.flagged, world.seconds) == ({}, False, 0)
+    assert world.discarded == {}
+    assert world.flagged is False
+    assert world.seconds == 0
     world = World(entry, back=False).before()
     world.refuses("disk a is not back", successor=successor)
     assert 890 < world.seconds <= 900
@@ -298,7 +302,8 @@ def test_record_that_the_run_cannot_store_fails_before_anything_is_prepared():
 def test_machine_without_data_costs_no_grace_period():
     world = World(disks=[]).before()
     world.after()
-    assert (world.seconds, world.flagged) == (0, False)
+    assert world.seconds == 0
+    assert world.flagged is False
 
 
 def test_machine_that_never_had_a_node_records_nothing():

@@ -128,7 +128,8 @@ def test_document_that_the_installed_provider_cannot_parse_fails(namespace: str,
 )
 def test_missing_right_is_not_checked_and_holds_nothing(kind: str, word: str, tmp_path: Path) -> None:
     ((status, text),) = outcomes(tmp_path, strategic(DISK, LINK), forbidden=(kind,))
-    assert (status, word in text) == (Status.SKIPPED, True)
+    assert status == Status.SKIPPED
+    assert word in text
 
 
 @pytest.mark.parametrize("kind", ["MetalMachine", "DevMachine"])

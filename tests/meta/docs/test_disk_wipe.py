@@ -59,7 +59,8 @@ def labels(disk: Path) -> list[int]:
 
 def test_wipe_removes_every_copy_of_the_label(disk: Path) -> None:
     write_labels(disk, OFFSETS)
-    assert (labels(disk), "ceph_bluestore" in shell('wipefs "$DISK"', disk).stdout) == (OFFSETS, True)
+    assert labels(disk) == OFFSETS
+    assert "ceph_bluestore" in shell('wipefs "$DISK"', disk).stdout
     shell(WIPE, disk)
     assert (labels(disk), shell('wipefs "$DISK"', disk).stdout) == ([], "")
 

@@ -19,7 +19,8 @@ def test_config_example_in_each_ready_made_hooks_docstring_names_real_hooks_and_
     assert len({entry["name"] for (entry,) in phases.values()}) == 1, "`prepared` needs the same name"
     for phase, (entry,) in phases.items():
         file, attribute = entry["python"].split(":")
-        assert (phase in set(Phase), file) == (True, f"hooks/{name}.py")
+        assert phase in set(Phase)
+        assert file == f"hooks/{name}.py"
         hook = getattr(module, attribute)
         if function := getattr(hook, "wrapped_function", None):
             parameters = inspect.signature(function).parameters

@@ -38,7 +38,8 @@ def test_community_provider_deletes_each_machine_only_after_it_gets_a_permit() -
     run(cluster).succeeded()
     assert cluster.removed == CP + W
     assert all(each.permitted for each in cluster.judge.removals.values())
-    assert (cluster.judge.peak, cluster.etcd_quorum_lost) == (1, False)
+    assert cluster.judge.peak == 1
+    assert cluster.etcd_quorum_lost is False
 
 
 @pytest.mark.parametrize(("enforce", "exit", "at_once"), [(True, 0, 1), (False, 3, 3)])
@@ -63,7 +64,8 @@ def test_failed_in_place_update_blocks_the_other_machines_and_is_not_remediated(
     cluster.control_plane.in_place = faults.named(cluster, "cp-1").update_fails = True
     cluster.commit("cp")
     ended = run(cluster, **REMEDIATING | {"enforce": "true"})
-    assert (ended.exit, "[update-failed]" in ended.sentence) == (4, True)
+    assert ended.exit == 4
+    assert "[update-failed]" in ended.sentence
     assert [m.name for m in cluster.machines(cluster.control_plane) if m.up_to_date] == ["cp-1"]
     assert (cluster.reboots, cluster.deletes_by_api) == ({}, [])
 
@@ -97,7 +99,8 @@ def test_stuck_machine_is_rebooted_but_not_deleted_if_its_etcd_member_cannot_be_
 
     cluster.once(lambda: cluster.machine("cp-4") is not None, strike)
     ended = run(cluster, **REMEDIATING)
-    assert (ended.exit, "[R-hook]" in ended.sentence) == (4, True)
+    assert ended.exit == 4
+    assert "[R-hook]" in ended.sentence
     assert (len(cluster.reboots), cluster.deletes_by_api) == (1, [])
 
 

@@ -52,7 +52,8 @@ def test_long_dead_machine_is_repaired_after_five_minutes_and_the_run_announces_
     cluster = with_dead_worker()
     began, until = cluster.seconds, cluster.now() + timedelta(minutes=5)
     run = cluster.run(420, workersTimeout="2m", controlPlaneTimeout="2m", stuckAfter="1m", windows=CLOSED)
-    assert (cluster.grants[0].machines, 300 <= cluster.grants[0].at - began < 315) == (["w-2"], True)
+    assert cluster.grants[0].machines == ["w-2"]
+    assert 300 <= cluster.grants[0].at - began < 315
     assert f"until {until:%F %H:%M}" in run.logged("downtime")
     assert (run.logged("deadlock"), pages(cluster)) == ("", [])
 
@@ -105,7 +106,8 @@ def test_step_does_not_shorten_a_soak(seen_by: str) -> None:
     if seen_by != "no run":
         cluster.boot_id = "another host"
     log += stopped(cluster, HOUR / 2, **SOAK)
-    assert (len(cluster.grants), "[clock]" in log) == (1, True)
+    assert len(cluster.grants) == 1
+    assert "[clock]" in log
 
 
 @pytest.mark.parametrize("host", ["management", "another host"])

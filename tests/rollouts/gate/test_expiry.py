@@ -52,7 +52,10 @@ def test_live_run_keeps_its_permit_valid_for_any_poll_interval(cluster: Cluster,
     for seconds in range(5, 300, 5):
         cluster.after(seconds, lambda: left.append((expiry(*cluster.unrevoked) - cluster.wall()).total_seconds()))
     cluster.run(300, scope="workers", pollInterval=interval)
-    assert (len(left) > 50, min(left) >= 20, max(left) <= 90, len(cluster.grants)) == (True, True, True, 1)
+    assert len(left) > 50
+    assert min(left) >= 20
+    assert max(left) <= 90
+    assert len(cluster.grants) == 1
 
 
 def test_renewal_notices_a_pause_that_a_stalled_watch_has_hidden(cluster: Cluster) -> None:
@@ -66,4 +69,5 @@ def test_gated_delete_ignores_the_expiry() -> None:
     cluster = Cluster(provider=COMMUNITY)
     machine, past = cluster.machine("cp-1"), {"expiresAt": "2000-01-01T00:00:00Z"}
     permit_edits.patch(cluster, permits=[{"kind": "Machine", "name": "cp-1", "uid": machine.uid} | past])
-    assert (cluster.admission.admits_delete(machine), cluster.admission.admits_leaving(machine)) == (True, False)
+    assert cluster.admission.admits_delete(machine) is True
+    assert cluster.admission.admits_leaving(machine) is False

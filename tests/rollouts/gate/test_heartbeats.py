@@ -59,7 +59,8 @@ def test_the_hold_outlasts_every_timeout_pages_and_ends_with_the_repair_once_clu
     assert cluster.removed == ["w-3", "w-1", "w-2"]
     assert cluster.grants[0].at > HOUR + 60
     (page,) = (each for each in pages(cluster) if "[heartbeat]" in each)
-    assert ("Node w-3" in page, "gate open" in page) == (True, False)
+    assert "Node w-3" in page
+    assert "gate open" not in page
 
 
 def test_an_unused_permit_is_revoked_soon_after_a_node_dies():
@@ -98,7 +99,9 @@ def test_a_waiting_run_does_not_end_as_converged_while_a_node_is_silent():
     cluster.after(1500, cluster.mute.clear)
     run = WatchedRun(cluster, scope="workers", canary='{"": {"beforeWorkers": true}}').execute()
     run.succeeded()
-    assert (cluster.removed, len(run.waits), cluster.seconds > 1500) == ([], 1, True)
+    assert cluster.removed == []
+    assert len(run.waits) == 1
+    assert cluster.seconds > 1500
 
 
 def test_the_lease_of_an_earlier_node_of_the_same_name_is_not_the_successors():
@@ -106,7 +109,9 @@ def test_the_lease_of_an_earlier_node_of_the_same_name_is_not_the_successors():
     cluster.leases["w-3"] = lease("w-3", "2099-01-01T00:00:00.000000Z", "2099-01-01T00:00:00Z")
     cluster.mute.add("w-3")
     run = cluster.run(900, scope="workers")
-    assert (run.exit, cluster.removed, cluster.machine("w-3").serving) == (None, ["w-1"], True)
+    assert run.exit is None
+    assert cluster.removed == ["w-1"]
+    assert cluster.machine("w-3").serving is True
 
 
 def test_unreadable_leases_hold_a_repair_and_the_last_resort_ends_the_hold():
@@ -166,7 +171,8 @@ def test_a_run_with_nothing_to_roll_does_not_succeed_while_a_node_is_silent():
     cluster.after(900, cluster.mute.clear)
     run = cluster.run()
     run.succeeded()
-    assert (cluster.seconds > 960, "Node w-3" in run.logged("heartbeat")) == (True, True)
+    assert cluster.seconds > 960
+    assert "Node w-3" in run.logged("heartbeat")
 
 
 @pytest.mark.parametrize("changed", [("w",), ()], ids=["before a permit", "before success"])

@@ -38,7 +38,8 @@ def test_preflight_names_a_missing_permission():
     cluster = Cluster("cp")
     cluster.revoked.add(("update", "rolloutpermits/status"))
     run = cluster.run()
-    assert (run.exit, "rolloutpermits/status" in run.sentence) == (77, True)
+    assert run.exit == 77
+    assert "rolloutpermits/status" in run.sentence
 
 
 def test_run_on_an_up_to_date_cluster_succeeds_even_if_the_gate_is_not_in_effect():
@@ -160,7 +161,8 @@ def test_budget_violation_in_enforce_mode_suggests_the_explain_command_instead_o
     cluster.on_removal("cp-1", faults.not_ready, cluster, "cp-3")
     run = cluster.run()
     run.refused("G2")
-    assert ("Brake:" in run.sentence, "capi-rollout explain --cluster homelab" in run.sentence) == (False, True)
+    assert "Brake:" not in run.sentence
+    assert "capi-rollout explain --cluster homelab" in run.sentence
 
 
 def test_gate_is_reported_as_inactive_if_its_policy_is_for_another_control_plane_provider():

@@ -14,7 +14,8 @@ def test_paused_pool_gets_no_permit_and_does_not_block_later_pools() -> None:
     faults.pause(cluster, "MachineDeployment", "a")
     run = cluster.run()
     assert sorted(cluster.removed) == ["b-1", "b-2"]
-    assert (run.exit, "[paused]" in run.sentence) == (4, True)
+    assert run.exit == 4
+    assert "[paused]" in run.sentence
     faults.resume(cluster, "MachineDeployment", "a")
     cluster.run(acknowledge="true").succeeded()
 

@@ -319,4 +319,5 @@ def test_control_plane_scale_down_removes_a_broken_machine_once_it_is_annotated_
     cluster.after(100, faults.annotate, cluster, "cp-4", DELETE_MACHINE)
     run = cluster.run(repairAfter="1m")
     run.succeeded()
-    assert (cluster.removed, "cp-4" in run.logged("delete-machine")) == (["cp-4"], True)
+    assert cluster.removed == ["cp-4"]
+    assert "cp-4" in run.logged("delete-machine")

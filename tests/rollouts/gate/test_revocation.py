@@ -174,7 +174,8 @@ def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced
     cluster = Cluster(pool)
     cluster.on_removal(f"{pool}-1", cluster.hold)
     cluster.run().refused("hold")
-    assert (cluster.removed, cluster.machine(f"{pool}-4").serving) == ([f"{pool}-1"], True)
+    assert cluster.removed == [f"{pool}-1"]
+    assert cluster.machine(f"{pool}-4").serving is True
     cluster.cluster.annotations.clear()
     cluster.touch(cluster.cluster)
     cluster.run().succeeded()

@@ -77,7 +77,8 @@ def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_bef
     (call,) = lab.called(AFTER, name)
     assert (lab.called(BEFORE, name), afterwards(lab)[0]) == ([], (name, f"{pool}-4", ""))
     seen = when == "while a run waits"
-    assert (call.values["node"], address in call.values["addresses"].split(",")) == (node if seen else "", seen)
+    assert call.values["node"] == (node if seen else "")
+    assert (address in call.values["addresses"].split(",")) == seen
 
 
 def test_after_machine_hook_also_runs_for_a_new_machine_that_was_deleted_between_two_runs():
@@ -168,7 +169,8 @@ def test_hooks_do_not_start_while_the_run_waits_for_a_window_an_approval_or_a_ch
     run = lab.run(**{"window": {"windows": "mon 00:20 6h"}, "approval": APPROVAL, "check": {}}[wait])
     run.succeeded()
     assert lab.order == [(START, ""), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
-    assert (lab.calls[0].started >= 1200, len(run.suspensions)) == (True, int(wait != "check"))
+    assert lab.calls[0].started >= 1200
+    assert len(run.suspensions) == int(wait != "check")
 
 
 def test_approval_after_the_first_machine_is_requested_only_once_its_after_machine_hooks_have_run():

@@ -20,4 +20,5 @@ def test_explain_names_the_hook_since_which_a_check_fails_and_advises_against_wa
     text = lab.explain(lab.last)
     assert "check ceph does not pass (this began with the hooks beforeMachine (noout)" in text
     assert "If the hooks beforeMachine (noout) make the check fail, waiting does not help" in text
-    assert ("Wait if" in text, "the run continues" in text) == (False, False)
+    assert "Wait if" not in text
+    assert "the run continues" not in text

@@ -195,7 +195,8 @@ def test_run_fails_before_any_permit_if_hooks_are_configured_for_a_misspelled_po
     lab = Hooked("w", hooks={"workers/ww": {BEFORE: ["record"]}})
     run = lab.run()
     run.refused("hook")
-    assert ("MachineDeployment ww" in run.sentence, lab.grants) == (True, [])
+    assert "MachineDeployment ww" in run.sentence
+    assert lab.grants == []
 
 
 def test_run_that_a_storage_step_fails_offers_its_remedies_first_and_still_the_new_run(monkeypatch):

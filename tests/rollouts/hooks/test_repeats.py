@@ -141,7 +141,9 @@ def test_person_is_asked_after_two_repeats_and_the_printed_override_keeps_the_la
     lab.once(lambda: lab.urgent, lambda: lab.after(600, lab.override, "w-1"))
     lab.run(2 * HOUR, pollInterval="1m").succeeded()
     page = lab.urgent[0]
-    assert (len(lab.called(BEFORE)), lab.grants, page.at < lab.called(BEFORE)[2].started + 900) == (3, [], True)
+    assert len(lab.called(BEFORE)) == 3
+    assert lab.grants == []
+    assert page.at < lab.called(BEFORE)[2].started + 900
     assert "beforeMachine (prepare) ran 3 times" in page.text
     assert "gate open --cluster homelab --cluster-namespace default --machine w-1 --reason REASON" in page.text
     assert lab.called(AFTER)[0].values["prepared"] == "call 3"
@@ -192,8 +194,11 @@ def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_
         5 * HOUR, until=lambda: any("ran 3 times" in m.text for m in lab.urgent), windows=windows, pollInterval="5m"
     )
     first = lab.urgent[0]
-    assert (first.at // HOUR, "[window]" in first.text, "beforeMachine (prepare)" in first.text) == (0, True, True)
-    assert (len(lab.called(BEFORE)), "beforeMachine (prepare) ran 3 times" in lab.urgent[-1].text) == (3, True)
+    assert first.at // HOUR == 0
+    assert "[window]" in first.text
+    assert "beforeMachine (prepare)" in first.text
+    assert len(lab.called(BEFORE)) == 3
+    assert "beforeMachine (prepare) ran 3 times" in lab.urgent[-1].text
 
 
 @pytest.mark.parametrize(("second", "pages"), [("01:00 20m", 0), ("01:00 8m", 1)])

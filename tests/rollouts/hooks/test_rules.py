@@ -67,7 +67,10 @@ def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, 
     lab = Hooked(pool)
     lab.fail(phase)
     run = lab.run()
-    assert (run.exit, ALL[phase][0] in run.sentence, lab.grants, lab.records) == (3, True, [], [])
+    assert run.exit == 3
+    assert ALL[phase][0] in run.sentence
+    assert lab.grants == []
+    assert lab.records == []
     assert [(call.phase, call.values["outcome"]) for call in lab.calls[-1:]] == [(END, "failed")]
     assert bool(lab.called(BEFORE)) is (phase == BEFORE)
     lab.run().succeeded()
@@ -81,7 +84,10 @@ def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, n
     lab.advance(3)
     lab.fail(AFTER, f"{pool}-{number}")
     run = lab.run()
-    assert (run.exit, ALL[AFTER][0] in run.sentence, len(lab.grants), len(lab.records)) == (3, True, number, 1)
+    assert run.exit == 3
+    assert ALL[AFTER][0] in run.sentence
+    assert len(lab.grants) == number
+    assert len(lab.records) == 1
     failed = lab.called(AFTER)[-1]
     lab.advance(600)
     lab.run().succeeded()
@@ -95,7 +101,9 @@ def test_failed_after_rollout_hook_fails_run_with_hook_name():
     lab = Hooked("w", workers={"w": 1}, hooks={"": {END: ["first", "second"]}})
     lab.fail(END)
     run = lab.run()
-    assert (run.exit, "first" in run.sentence, [call.name for call in lab.calls]) == (3, True, ["first", "second"])
+    assert run.exit == 3
+    assert "first" in run.sentence
+    assert [call.name for call in lab.calls] == ["first", "second"]
     lab.run().succeeded()
 
 

@@ -84,7 +84,8 @@ def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_
     world = rolling(CP)
     world.at(10, lambda: world.change(WORKERS, config="next", max_unavailable=3))
     ended = run(world, scope="control-plane")
-    assert (ended.exit, "workers: " in ended.sentence) == (Exit.REFUSED, True)
+    assert ended.exit == Exit.REFUSED
+    assert "workers: " in ended.sentence
     assert ended.rules & {"G1", "G2"}
     assert unfinished(world, "control-plane") == []
 
@@ -101,7 +102,8 @@ def test_workers_run_succeeds_without_permission_to_read_the_control_plane() -> 
     for pool in (CP, WORKERS):
         world.change(pool, config="next")
     ended = run(world, scope="workers")
-    assert (ended.exit, "get taloscontrolplanes [note]" in ended.log) == (Exit.DONE, True)
+    assert ended.exit == Exit.DONE
+    assert "get taloscontrolplanes [note]" in ended.log
 
 
 @pytest.mark.thorough

@@ -44,7 +44,8 @@ def test_downgrade_or_skipped_minor_version_removes_no_machine_until_the_version
     run = lab.run(preconditions=probes)
     run.refused(rule)
     lab.advance(HOUR)
-    assert (untouched(lab), version in run.sentence) == (True, True)
+    assert untouched(lab) is True
+    assert version in run.sentence
     assert any(f"[{rule}]" in each.text for each in lab.urgent)
     upgrade(lab, "v1.36.0")
     lab.run(preconditions=probes).succeeded()
@@ -62,7 +63,8 @@ def test_commit_that_skips_a_minor_version_stops_the_rollout_until_the_version_i
     upgrade(lab, "v1.36.0")
     lab.on_ready("cp-4", lambda: lab.change("cp", version="v1.37.0"))
     first = lab.run()
-    assert (lab.removed, "[minor-skip]" in first.sentence + lab.run().sentence) == (["cp-1"], True)
+    assert lab.removed == ["cp-1"]
+    assert "[minor-skip]" in first.sentence + lab.run().sentence
     upgrade(lab, "v1.36.0", "cp")
     lab.run().succeeded()
 
@@ -123,7 +125,9 @@ def test_waiving_a_missing_template_lets_the_rollout_start():
 def test_run_logs_template_references_as_not_checked_if_that_precondition_is_disabled():
     lab = misspelt()
     run = lab.run(preconditions=None)
-    assert (run.exit, lab.reads, "not checked: references" in run.log) == (0, {}, True)
+    assert run.exit == 0
+    assert lab.reads == {}
+    assert "not checked: references" in run.log
 
 
 def test_run_waits_until_rbac_allows_it_to_list_templates():
@@ -154,7 +158,10 @@ def test_deleted_template_revokes_an_unused_permit(pool):
     lab.on_grant(lab.delete_template, "metal-1", delay=1)
     run = lab.run(900)
     (only,) = lab.grants
-    assert (only.ended - only.at <= RECHECK, lab.removed, lab.unrevoked, run.exit) == (True, [], [], None)
+    assert only.ended - only.at <= RECHECK
+    assert lab.removed == []
+    assert lab.unrevoked == []
+    assert run.exit is None
 
 
 def test_unused_permit_is_revoked_if_a_precondition_cannot_be_checked_because_of_an_api_error(monkeypatch):
@@ -166,7 +173,8 @@ def test_unused_permit_is_revoked_if_a_precondition_cannot_be_checked_because_of
     lab.on_grant(lambda: monkeypatch.setattr(lab, "_count", fail), delay=1)
     run = lab.run(1200)
     (only,) = lab.grants
-    assert (run.exit, only.ended - only.at <= RECHECK) == (None, True)
+    assert run.exit is None
+    assert only.ended - only.at <= RECHECK
     assert "not checked" in run.logged("missing-template")
 
 
@@ -201,7 +209,8 @@ def test_no_hook_runs_while_a_machine_template_is_missing():
     lab = misspelt(lab=ProbingWithHooks, workers={"w": 1})
     lab.at(600, lambda: lab.create_template("typo"))
     lab.run().succeeded()
-    assert (lab.order[:2], lab.calls[0].started >= 600) == ([(START, ""), (BEFORE, "w-1")], True)
+    assert lab.order[:2] == [(START, ""), (BEFORE, "w-1")]
+    assert lab.calls[0].started >= 600
 
 
 def test_next_before_machine_hook_waits_while_the_pools_machine_template_is_missing():
@@ -223,7 +232,8 @@ def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_rem
     lab = ProbingWithHooks("w", workers={"w": 1})
     lab.during(BEFORE, lab.delete_template, "metal-1")
     lab.run(600)
-    assert (len(lab.called(BEFORE)), untouched(lab)) == (1, True)
+    assert len(lab.called(BEFORE)) == 1
+    assert untouched(lab) is True
 
 
 def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
@@ -240,7 +250,8 @@ def test_no_machine_is_removed_if_its_infrastructure_template_is_deleted_just_be
     lab = Probing("w")
     lab.at(300, lambda: lab.delete_template("metal-1"))
     lab.at(301, lambda: lab.runs[-1].approve())
-    assert (lab.run(900, **APPROVAL).exit, untouched(lab)) == (None, True)
+    assert lab.run(900, **APPROVAL).exit is None
+    assert untouched(lab) is True
 
 
 @pytest.mark.parametrize("wait", [{}, {"windows": CLOSED_WINDOW}], ids=["at once", "before a window"])
@@ -256,7 +267,9 @@ def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_
     lab, alerts = misspelt(pool), []
     lab.at(1.5 * HOUR, lambda: (alerts.append(lab.alerting), lab.create_template("typo")))
     lab.run(2 * HOUR, deadline="20m").succeeded()
-    assert (alerts, lab.alerting, lab.grants[0].at >= 1.5 * HOUR) == ([True], False, True)
+    assert alerts == [True]
+    assert lab.alerting is False
+    assert lab.grants[0].at >= 1.5 * HOUR
     assert any("[missing-template]" in each.text for each in lab.urgent)
 
 
@@ -266,7 +279,8 @@ def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a
     lab.at(1.5 * HOUR, lambda: lab.create_template("typo"))
     run = lab.run(2 * HOUR, queue=True)
     run.succeeded()
-    assert ([each.rule for each in run.suspensions], yielded[0] <= HOUR + 60) == (["missing-template"], True)
+    assert [each.rule for each in run.suspensions] == ["missing-template"]
+    assert yielded[0] <= HOUR + 60
     assert 1.5 * HOUR <= lab.grants[0].at <= 1.5 * HOUR + RECHECK
 
 
@@ -287,7 +301,9 @@ def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
     for seconds in (120, 480):
         lab.at(seconds, lambda: counts.append(lab.requests - written.count(LEASE)))
     run = lab.run(490, **WAITS[rule])
-    assert (run.exit, untouched(lab), bool(run.logged(rule))) == (None, True, True)
+    assert run.exit is None
+    assert untouched(lab) is True
+    assert run.logged(rule)
     assert (counts[1] - counts[0]) / 6 <= 15
 
 
@@ -298,7 +314,8 @@ def test_watch_mode_run_fails_and_prints_pause_commands_if_the_upgrade_skips_a_m
     lab = Probing(enforce=False)
     lab.change("cp", version="v1.37.0")
     result = lab.start(enforce="false").step("preflight")
-    assert (result.exit, "[minor-skip]" in result.sentence) == (3, True)
+    assert result.exit == 3
+    assert "[minor-skip]" in result.sentence
     assert any("paused" in each for each in result.commands)
 
 

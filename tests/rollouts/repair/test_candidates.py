@@ -30,7 +30,9 @@ def test_machine_that_no_controller_asks_to_remove_gets_no_permit_but_manual_ste
     world = Outage({"a": 3})
     world.fail("a-2", "a-3")
     run = world.repair("a-2", "a-3")
-    assert (run.exit, world.permitted, says(run.sentence, "a-2")) == (3, [], True)
+    assert run.exit == 3
+    assert world.permitted == []
+    assert says(run.sentence, "a-2") is True
 
 
 def test_no_permit_while_the_controller_could_pick_an_available_machine_until_the_printed_annotation():
@@ -84,7 +86,9 @@ def test_repair_run_is_refused_with_two_control_plane_members_down(members):
     world.git.commit("cp", "a")
     world.fail("cp-1", "cp-2", "a-1")
     run = world.repair("cp-1", "cp-2", "a-1")
-    assert (run.exit, world.permitted, says(run.sentence, "cp-1", "cp-2")) == (3, [], True)
+    assert run.exit == 3
+    assert world.permitted == []
+    assert says(run.sentence, "cp-1", "cp-2") is True
 
 
 def test_member_that_its_provider_cannot_remove_gets_the_manual_steps():
@@ -92,5 +96,6 @@ def test_member_that_its_provider_cannot_remove_gets_the_manual_steps():
     world.git.commit("cp")
     world.fail("cp-1", fault=faults.power_loss)
     run = world.repair("cp-1", seconds=900)
-    assert (run.exit != 0, world.removed) == (True, [])
+    assert run.exit != 0
+    assert world.removed == []
     assert ("cp-1",) in [each.machines for each in printed_by(run) if " delete machine " in each.command]

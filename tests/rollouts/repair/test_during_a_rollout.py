@@ -40,7 +40,8 @@ def test_a_successor_that_dies_with_the_older_machines_is_left_behind_only_by_cl
     assert (world.repair("a-2", "a-3", "a-4").exit, world.removed) == (3, ["a-1"])
     assert manual_deletes(world) == []
     (offer,) = (each for each in world.remedies() if "--repair" in each.text)
-    assert (offer.loss, "close the replacement of a-1 by a-4" in offer.text) == ("data", True)
+    assert offer.loss == "data"
+    assert "close the replacement of a-1 by a-4" in offer.text
     world.take(next(filter(is_repair, world.explained())))
     assert world.permitted == world.removed == ["a-1", "a-2"]
 
@@ -55,7 +56,8 @@ def test_closing_a_replacement_does_not_spare_the_operator_from_naming_the_machi
     with_a_run, alone = (each for each in world.remedies() if "close the replacement" in each.text)
     assert (with_a_run.loss, with_a_run.names) == ("data", ("a-2",))
     assert world.terminal.run(f"{alone.text.partition(': ')[2]} --yes").exit == 0
-    assert (world.run("--acknowledge").exit, "a-2" in world.removed) == (3, False)
+    assert world.run("--acknowledge").exit == 3
+    assert "a-2" not in world.removed
 
 
 def test_an_ordinary_run_grants_no_permit_behind_a_write_that_it_rejects_for_good(world: Outage) -> None:
@@ -85,6 +87,7 @@ def test_a_repair_run_waits_while_a_lowered_machine_set_has_not_deleted_its_mach
     world.fail("a-1", "a-2", fault=faults.power_loss)
     world.mark("a-1")
     run = world.repair("a-1")
-    assert (world.removed, world.cluster.machine("a-4").available()) == (["a-1"], True)
+    assert world.removed == ["a-1"]
+    assert world.cluster.machine("a-4").available() is True
     assert "a-2 may hold the last copy" in run.sentence
     assert "if a-2 does not recover, make it go first" not in run.log

@@ -94,4 +94,5 @@ def test_with_kept_disks_an_empty_worker_is_not_scaled_away_unnamed_while_anothe
     world.cluster.advance(REPAIR_AFTER)
     world.git.revert("b")
     world.cluster.change("b", replicas=1)
-    assert (world.repair(seconds=900).exit != 0, world.removed) == (True, ["b-1"])
+    assert world.repair(seconds=900).exit != 0
+    assert world.removed == ["b-1"]

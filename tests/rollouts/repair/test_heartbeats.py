@@ -25,7 +25,9 @@ def test_broken_worker_waits_for_the_heartbeat_of_every_other_ready_node(silent,
     world.fail("a-1", seconds=150)
     world.mute(silent, until=600)
     run = world.run(*flags)
-    assert (run.exit, world.removed[0], says(run.logged("heartbeat"), silent)) == (0, "a-1", True)
+    assert run.exit == 0
+    assert world.removed[0] == "a-1"
+    assert says(run.logged("heartbeat"), silent) is True
     assert world.removed_at("a-1") > 600
 
 

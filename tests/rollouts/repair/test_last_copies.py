@@ -134,7 +134,8 @@ def test_it_stays_if_another_run_records_it_while_this_one_waits_for_the_lease()
     )
     world.git.commit("cp")
     world.run("--acknowledge").refused("repair")
-    assert (due, "a-2" in world.permitted) == ([], False)
+    assert due == []
+    assert "a-2" not in world.permitted
 
 
 def flap(cluster, name, seconds):
@@ -148,7 +149,8 @@ def test_it_stays_if_it_is_ready_only_briefly(seconds):
     world.git.commit("cp")
     world.on("removal", flap, world.cluster, "a-2", seconds, delay=10)
     world.run("--acknowledge")
-    assert ("a-2" in world.permitted, recorded(world.cluster)) == (False, ["a-2"])
+    assert "a-2" not in world.permitted
+    assert recorded(world.cluster) == ["a-2"]
 
 
 @pytest.mark.parametrize(
@@ -164,7 +166,8 @@ def test_it_stays_if_it_fails_again_while_cluster_api_cannot_see_it(begin, end, 
     cluster.after(330, end, cluster, *target)
     cluster.advance(20)
     world.run("--acknowledge")
-    assert ("a-2" in world.permitted, recorded(cluster)) == (False, ["a-2"])
+    assert "a-2" not in world.permitted
+    assert recorded(cluster) == ["a-2"]
 
 
 def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
@@ -190,7 +193,8 @@ def test_it_stays_if_it_meets_a_required_condition_only_briefly(monkeypatch):
     world.on("removal", report, "True", delay=10)
     world.on("removal", report, "False", delay=30)
     world.run("--acknowledge")
-    assert ("a-2" in world.permitted, recorded(world.cluster)) == (False, ["a-2"])
+    assert "a-2" not in world.permitted
+    assert recorded(world.cluster) == ["a-2"]
 
 
 def test_it_stays_if_it_dies_while_the_machine_controller_is_stalled():
@@ -251,7 +255,8 @@ def test_explain_names_the_five_minutes_only_while_they_last():
     world.cluster.advance(30)
     world.run("--acknowledge", seconds=120)
     assert "waiting for confirmation that a machine stays Ready" in said[0]
-    assert ("a-2 is back" in said[0], "soak" in said[0]) == (True, False)
+    assert "a-2 is back" in said[0]
+    assert "soak" not in said[0]
     world.cluster.advance(3600)
     assert recorded(world.cluster) == ["a-2"]
     assert "a-2 is back" not in world.terminal.run("capi-rollout explain --cluster homelab").text

@@ -32,7 +32,8 @@ def test_refusal_and_explain_lead_with_a_repair_run_that_works_as_printed():
     world = Outage({"a": 1, "b": 0}, strict=True, soak=30)
     world.add_unbootable("b", 3)
     first = printed_by(world.run())[0]
-    assert (is_repair(first), first.machines) == (True, ())
+    assert is_repair(first) is True
+    assert first.machines == ()
     assert world.explained()[0].command == first.command
     assert world.type(first.command).exit == 0
     assert sorted(world.removed) == ["b-1", "b-2", "b-3"]
@@ -106,7 +107,9 @@ def test_a_held_scale_down_does_not_take_one_of_two_dead_workers_out_of_the_budg
     world.mark("a-1")
     world.cluster.scale("a", 2)
     run = world.run()
-    assert (run.exit, world.permitted, "[G2]" in run.sentence) == (3, [], True)
+    assert run.exit == 3
+    assert world.permitted == []
+    assert "[G2]" in run.sentence
 
 
 def test_the_permit_for_an_unfilled_replica_is_withheld_if_it_could_take_an_annotated_machine() -> None:

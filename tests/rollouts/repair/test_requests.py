@@ -43,7 +43,9 @@ def test_repair_run_ends_after_the_last_successor_is_back_and_prints_what_comes_
     world.git.commit("a")
     world.fail("a-2")
     run = world.repair()
-    assert (run.exit, world.removed, world.cluster.is_ready("a-4")) == (0, ["a-2"], True)
+    assert run.exit == 0
+    assert world.removed == ["a-2"]
+    assert world.cluster.is_ready("a-4") is True
     world.type(printed_by(run)[0].command).succeeded()
 
 
@@ -54,7 +56,9 @@ def test_repair_run_fails_if_another_machine_becomes_unavailable(other):
     world.fail("a-2", "a-3")
     world.on("removal", faults.not_ready, world.cluster, other, delay=5)
     run = world.repair("a-2", "a-3")
-    assert (run.exit, len(world.removed), says(run.sentence, other)) == (3, 1, True)
+    assert run.exit == 3
+    assert len(world.removed) == 1
+    assert says(run.sentence, other) is True
 
 
 @pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
@@ -63,4 +67,6 @@ def test_repair_run_fails_if_a_successor_does_not_come_up(flaw):
     world.git.commit("a", bad=("a", flaw))
     world.fail("a-2", "a-3")
     run = world.repair("a-2", "a-3")
-    assert (run.exit in (3, 4), len(world.removed), says(run.sentence, "a-4")) == (True, 1, True)
+    assert run.exit in (3, 4)
+    assert len(world.removed) == 1
+    assert says(run.sentence, "a-4") is True

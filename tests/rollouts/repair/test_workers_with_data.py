@@ -25,7 +25,9 @@ def test_neither_of_two_powered_off_workers_goes_until_the_operator_names_one(bu
     world = two_down(faults.power_loss, budget=budget)
     world.mark("a-2")
     run = world.repair()
-    assert (run.exit, world.permitted, says(run.sentence, *BOTH)) == (3, [], True)
+    assert run.exit == 3
+    assert world.permitted == []
+    assert says(run.sentence, *BOTH) is True
     assert any(is_repair(each) and each.machines for each in printed_by(run))
     world.repair("a-2")
     assert world.removed == ["a-2"]
@@ -98,7 +100,9 @@ def test_check_that_needs_another_machine_that_is_down_refuses_before_the_remova
     world.git.commit("a")
     world.fail(*BOTH)
     run = world.repair(*BOTH)
-    assert (run.exit, world.permitted, says(run.sentence, "storage")) == (3, [], True)
+    assert run.exit == 3
+    assert world.permitted == []
+    assert says(run.sentence, "storage") is True
     assert world.remedies()
 
 
@@ -106,7 +110,8 @@ def test_skip_for_repair_still_needs_a_run_that_saw_the_check_pass():
     world = Outage({"a": 3}, copies=2, skip_for_repair=True)
     world.git.commit("a")
     world.fail("a-2")
-    assert (world.repair("a-2", seconds=900).exit != 0, world.permitted) == (True, [])
+    assert world.repair("a-2", seconds=900).exit != 0
+    assert world.permitted == []
 
 
 def test_successor_that_would_lose_its_host_to_a_waiting_machine_refuses_before_the_removal():
@@ -115,13 +120,16 @@ def test_successor_that_would_lose_its_host_to_a_waiting_machine_refuses_before_
     world.cluster.change("a", replicas=4)
     world.fail("a-2")
     run = world.repair("a-2")
-    assert (run.exit, "a-2" in world.permitted, says(run.sentence, "a-4")) == (3, False, True)
+    assert run.exit == 3
+    assert "a-2" not in world.permitted
+    assert says(run.sentence, "a-4") is True
 
 
 def test_successor_that_cannot_be_created_holds_the_removal():
     world = two_down()
     world.cluster.change("cp", version="v1.35.1")
-    assert (world.repair(*BOTH, seconds=900).exit != 0, world.permitted) == (True, [])
+    assert world.repair(*BOTH, seconds=900).exit != 0
+    assert world.permitted == []
 
 
 def test_hooks_run_for_each_named_worker():
@@ -157,4 +165,5 @@ def test_precondition_holds_a_named_worker(rule, monkeypatch):
         world.install(preconditions="localVolumes")
     world.mark("a-2")
     run = world.repair("a-2", seconds=900)
-    assert (world.permitted, says(run.logged(rule), "a-2")) == ([], True)
+    assert world.permitted == []
+    assert says(run.logged(rule), "a-2") is True

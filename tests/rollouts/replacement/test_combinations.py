@@ -132,7 +132,9 @@ def test_operator_is_alerted_when_a_flapping_machine_keeps_restarting_its_soak()
         lab.at(second, lambda: faults.not_ready(lab, "w-4"))
         lab.at(second + 20, lambda: extra_faults.recover(lab, "w-4"))
     lab.run(4 * HOUR, **PATIENT | {"pollInterval": "10m"}, **canary(soak="1h"))
-    assert (lab.removed, len(lab.urgent), lab.alerting) == (["w-1"], 1, True)
+    assert lab.removed == ["w-1"]
+    assert len(lab.urgent) == 1
+    assert lab.alerting is True
 
 
 def test_unused_gate_override_for_a_reverted_commit_does_not_block_a_later_rollout():

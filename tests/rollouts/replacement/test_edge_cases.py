@@ -127,7 +127,10 @@ def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting
     else:
         every(lab, 100, lambda: blip(lab, "w-3"))
     run = lab.run(2.5 * HOUR, **PATIENT)
-    assert (lab.grants, run.exit, bool(lab.urgent), lab.alerting) == ([], None, True, True)
+    assert lab.grants == []
+    assert run.exit is None
+    assert lab.urgent
+    assert lab.alerting is True
 
 
 @pytest.mark.parametrize("cause", ["scaled", "surged"])
@@ -233,4 +236,5 @@ def test_replacement_whose_node_registers_late_and_dies_is_recorded_as_never_rea
     lab.plan(new, boot=100, ready=NEVER)
     lab.once(lambda: lab.machine(new) and lab.machine(new).node, lambda: lab.after(50, faults.power_loss, lab, new))
     lab.run(400, **PATIENT)
-    assert ("nodeChangedAt" in lab.only_record, bool(lab.only_record.get("wasReady"))) == (True, False)
+    assert "nodeChangedAt" in lab.only_record
+    assert not lab.only_record.get("wasReady")

@@ -74,7 +74,8 @@ def test_worker_that_never_registered_a_node_is_replaced_first_once_it_counts_as
     lab = with_unregistered_worker()
     lab.check()
     lab.run(280, until=lambda: lab.grants)
-    assert (lab.permitted, lab.grants[0].at >= REPAIR) == (["w-4"], True)
+    assert lab.permitted == ["w-4"]
+    assert lab.grants[0].at >= REPAIR
 
 
 @each_hold

@@ -126,7 +126,8 @@ def test_control_plane_gets_no_permit_while_a_manually_allowed_worker_removal_is
 def test_run_waits_for_the_soak_time_or_health_check_after_the_last_machine_before_it_ends(wait):
     lab = Lab("w", workers={"w": 1})
     lab.run(**waiting(lab, wait)).succeeded()
-    assert (lab.seconds >= lab.available_at("w-2") + SOAK, lab.records) == (True, [])
+    assert lab.seconds >= lab.available_at("w-2") + SOAK
+    assert lab.records == []
 
 
 @pytest.mark.parametrize("scope", ["all", "workers", "control-plane"])

@@ -39,7 +39,8 @@ def idle_run(lab: Lab, **parameters: str) -> None:
     lab.check(lambda: False)
     lab.run(40, **parameters)
     lab.stop_run()
-    assert (bool(permit_edits.status(lab)["roster"]), lab.grants) == (True, [])
+    assert permit_edits.status(lab)["roster"]
+    assert lab.grants == []
     lab.checks.clear()
 
 

@@ -35,7 +35,9 @@ def test_check_that_never_passes_notifies_within_an_hour_and_again_daily(monkeyp
     lab.check_interval = 600
     run = lab.run(DAY + 2 * HOUR, **RARE_POLLS | {"pollInterval": "30m"})
     times = [message.at for message in lab.messages if "[check]" in message.text]
-    assert (run.exit, lab.grants, lab.alerting) == (None, [], True)
+    assert run.exit is None
+    assert lab.grants == []
+    assert lab.alerting is True
     assert times[0] <= HOUR
     assert times[-1] >= DAY - HOUR
     assert len(times) <= 4
@@ -56,7 +58,8 @@ def test_run_blocked_by_a_failing_health_check_sends_a_notification_and_raises_a
     lab.run(200, scope="workers")
     lab.check_interval, lab.messages = 20, []
     lab.rerun(HOUR, **RARE_POLLS)
-    assert (any("[check]" in message.text for message in lab.messages), lab.alerting) == (True, True)
+    assert any("[check]" in message.text for message in lab.messages)
+    assert lab.alerting is True
 
 
 @pytest.mark.parametrize("ending", ["check passes", "run stopped"])
@@ -67,7 +70,8 @@ def test_alert_is_cleared_when_the_failing_check_passes_or_the_run_is_stopped(en
     lab.run(600 if ending == "check passes" else 160, until=lambda: lab.removed)
     if ending == "run stopped":
         lab.stop_run()
-    assert (seen, lab.alerting) == ([True], False)
+    assert seen == [True]
+    assert lab.alerting is False
 
 
 def test_pod_restart_does_not_reset_how_long_the_run_has_needed_an_operator():
@@ -84,13 +88,16 @@ def test_pod_restart_does_not_reset_how_long_the_run_has_needed_an_operator():
 def test_waiting_for_a_soak_or_window_sends_no_urgent_notification_and_raises_no_alert(wait):
     lab = Lab("w", workers={"w": 2})
     run = lab.run(2 * HOUR, **RARE_POLLS | wait)
-    assert (run.exit, lab.urgent, lab.alerting) == (None, [], False)
+    assert run.exit is None
+    assert lab.urgent == []
+    assert lab.alerting is False
 
 
 def test_run_awaiting_approval_sends_a_notification_and_keeps_an_alert_firing_until_it_is_approved():
     lab = Lab("w", workers={"w": 1})
     run = lab.run(**APPROVAL)
-    assert (any("[approval]" in message.text for message in lab.messages), lab.alerting) == (True, True)
+    assert any("[approval]" in message.text for message in lab.messages)
+    assert lab.alerting is True
     run.resume().succeeded()
     assert not lab.alerting
 
@@ -134,7 +141,9 @@ def test_alert_for_a_blocked_run_keeps_firing_after_the_run_releases_its_argo_se
     run = queued(lab)
     lab.once(lambda: run.suspensions, lab.lose_pod)
     run.execute(2 * HOUR)
-    assert (bool(run.suspensions), lab.alerting, lab.only_record["successor"]) == (True, True, "w-3")
+    assert run.suspensions
+    assert lab.alerting is True
+    assert lab.only_record["successor"] == "w-3"
 
 
 @pytest.mark.thorough

@@ -153,7 +153,8 @@ def test_control_plane_commit_revokes_an_unused_worker_permit():
     lab.on_grant(lab.change, "cp", version=NEW, delay=20)
     lab.run(100, scope="workers")
     lab.advance(700)
-    assert (lab.removed, lab.grants[0].ended < lab.grants[0].at + 30) == ([], True)
+    assert lab.removed == []
+    assert lab.grants[0].ended < lab.grants[0].at + 30
 
 
 @pytest.mark.thorough

@@ -33,7 +33,9 @@ def test_replacement_record_names_the_removed_machine_and_the_new_one(pool, same
     lab.servers.named = same_node_name
     lab.replace_first(f"{pool}-4", **SOAKING)
     record = lab.only_record
-    assert (record["departed"], record["successor"], record["wasReady"]) == (f"{pool}-1", f"{pool}-4", True)
+    assert record["departed"] == f"{pool}-1"
+    assert record["successor"] == f"{pool}-4"
+    assert record["wasReady"] is True
     assert record["openedAt"] <= record["departedAt"] <= record["goneAt"] <= record["availableAt"]
     assert "soak" in record["waitingFor"]
 

@@ -28,7 +28,9 @@ def failing_machine(pool: str, check_fails_at: float = FAILURE + 10, **fields) -
 
 def assert_held_and_paged(lab: Lab, name: str, **parameters: str) -> None:
     run = lab.run(FAILURE + REPAIR + 70, **parameters)
-    assert (lab.grants, run.exit, lab.alerting) == ([], None, True)
+    assert lab.grants == []
+    assert run.exit is None
+    assert lab.alerting is True
     assert any(name in message.text and "gate open" in message.text for message in lab.urgent)
 
 
@@ -85,7 +87,8 @@ def test_broken_machine_cannot_skip_a_health_check_that_has_never_passed(pool):
     lab.check(lambda: False, skip_for_repair=True)
     lab.break_node(f"{pool}-1")
     lab.run(100)
-    assert (lab.grants, bool(lab.urgent)) == ([], True)
+    assert lab.grants == []
+    assert lab.urgent
 
 
 def test_health_check_that_began_failing_long_before_a_machine_broke_blocks_replacing_that_machine():
@@ -97,7 +100,8 @@ def test_health_check_that_began_failing_long_before_a_machine_broke_blocks_repl
     lab.advance(3600)
     lab.break_node("w-1")
     lab.rerun(100)
-    assert (lab.grants, bool(lab.urgent)) == ([], True)
+    assert lab.grants == []
+    assert lab.urgent
 
 
 @pytest.mark.parametrize(("pool", "other", "budget"), [("cp", "w-2", "1"), ("w", "cp-2", "1"), ("w", "x-1", "2")])
@@ -105,7 +109,8 @@ def test_broken_machine_may_not_skip_a_failing_health_check_if_another_machine_i
     lab = failing_machine(pool)
     lab.at(FAILURE + 60, lambda: extra_faults.pressure(lab, other))
     lab.run(FAILURE + REPAIR + 70, maxConcurrentUnavailable=budget)
-    assert (lab.grants, bool(lab.urgent)) == ([], True)
+    assert lab.grants == []
+    assert lab.urgent
 
 
 def test_failing_check_blocks_replacing_a_broken_machine_while_another_pool_is_missing_a_machine():
@@ -139,4 +144,5 @@ def test_health_check_that_was_already_failing_blocks_replacing_a_broken_control
     lab.on_ready("w-4", lab.commit, "cp", delay=40)
     lab.on_ready("w-4", faults.not_ready, lab, "cp-1", delay=80)
     lab.run(400)
-    assert (lab.permitted, bool(lab.urgent)) == (["w-1"], True)
+    assert lab.permitted == ["w-1"]
+    assert lab.urgent

@@ -162,7 +162,8 @@ def test_failing_health_check_blocks_removing_a_new_machine_whose_node_has_been_
     lab.once(lambda: (machine := lab.machine(name)) and machine.node, lambda: extra_faults.pressure(lab, name))
     lab.run(120)
     lab.stop_run()
-    assert (lab.machine(name).serving, lab.is_ready(name)) == (True, False)
+    assert lab.machine(name).serving is True
+    assert lab.is_ready(name) is False
     revert_and_run(lab, pool)
     assert lab.permitted == [f"{pool}-1"]
 
@@ -192,7 +193,8 @@ def test_failing_health_check_blocks_reverting_an_in_place_update_that_broke_a_m
     lab.check(lambda: not lab.grants or lab.seconds < lab.grants[0].at + 5)
     lab.run(150, **IN_PLACE)
     lab.stop_run()
-    assert (lab.only_record["inPlace"], lab.is_ready("cp-1")) == (True, False)
+    assert lab.only_record["inPlace"] is True
+    assert lab.is_ready("cp-1") is False
     revert_and_run(lab, "cp", REPAIR + 100, **IN_PLACE)
     assert len(lab.grants) == 1
 

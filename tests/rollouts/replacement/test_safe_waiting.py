@@ -37,7 +37,8 @@ def test_run_waiting_for_approval_survives_a_node_being_briefly_not_ready(name):
     recovered = blip(lab, lab.seconds + 600, name)
     lab.advance(605)
     run.resume().succeeded()
-    assert (lab.grants[0].at >= recovered, len(run.suspensions)) == (True, 1)
+    assert lab.grants[0].at >= recovered
+    assert len(run.suspensions) == 1
 
 
 @pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
@@ -53,7 +54,8 @@ def test_node_that_stays_not_ready_after_a_resume_blocks_permits_and_alerts_the_
     run = lab.run(**APPROVAL)
     faults.not_ready(lab, "cp-2")
     run.resume(HOUR)
-    assert (lab.grants, bool(lab.urgent)) == ([], True)
+    assert lab.grants == []
+    assert lab.urgent
 
 
 def corrected_strategy(lab: Lab) -> None:

@@ -94,7 +94,9 @@ def test_scale_down_by_a_lost_host_keeps_the_healthy_workers_and_converges_after
 
     faults.annotate(lab, "w-3", "cluster.x-k8s.io/delete-machine", "true")
     lab.rerun(2 * HOUR, workersTimeout="30m", **SOAKING).succeeded()
-    assert (lab.removed[0], len(workers(lab)), lab.converged) == ("w-3", 2, True)
+    assert lab.removed[0] == "w-3"
+    assert len(workers(lab)) == 2
+    assert lab.converged is True
 
 
 def test_machine_that_never_had_a_node_goes_although_a_check_fails():
@@ -171,4 +173,6 @@ def test_scaling_a_held_pool_down_by_a_host_that_was_lost_in_the_rollout_converg
     lab.scale("w", 2)
     lab.advance(30)
     lab.run(**SETTINGS).succeeded()
-    assert (len(workers(lab)), lab.converged, lab.records) == (2, True, [])
+    assert len(workers(lab)) == 2
+    assert lab.converged is True
+    assert lab.records == []

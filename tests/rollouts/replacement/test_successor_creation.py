@@ -137,7 +137,9 @@ def test_run_sends_an_alert_and_keeps_waiting_if_the_control_plane_and_the_worke
     lab = cycle()
     lab.check(*lab.checks.values(), pool=check_pool)
     run = lab.run(700)
-    assert (run.exit, lab.permitted, lab.alerting) == (None, ["w-1"], True)
+    assert run.exit is None
+    assert lab.permitted == ["w-1"]
+    assert lab.alerting is True
     page = lab.urgent[0]
     assert page.at < lab.removed_at("w-1") + 70
     assert [part in page.text.lower() for part in ("[cycle]", "revert", "gate open", "--machine cp-1")] == [True] * 4
@@ -148,7 +150,8 @@ def test_reverting_the_control_plane_upgrade_ends_a_deadlock_between_control_pla
     lab = cycle()
     lab.once(lambda: lab.urgent, lambda: lab.after(30, lab.change, "cp", version="v1.35.0"))
     lab.run().succeeded()
-    assert (lab.removed, lab.alerting) == (["w-1", "w-2"], False)
+    assert lab.removed == ["w-1", "w-2"]
+    assert lab.alerting is False
 
 
 @pytest.mark.thorough

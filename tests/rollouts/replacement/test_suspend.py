@@ -59,7 +59,8 @@ def test_workflow_left_suspended_for_an_hour_sends_a_notification_and_raises_an_
     lab = Lab("w")
     lab.on_removal("w-1", lab.set_suspend, True)
     run = lab.run(HOUR + 60, scope="workers", pollInterval="10m")
-    assert (run.exit, lab.alerting) == (None, True)
+    assert run.exit is None
+    assert lab.alerting is True
     assert any("suspend" in message.text.lower() for message in lab.messages)
 
 

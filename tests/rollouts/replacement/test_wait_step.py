@@ -51,7 +51,8 @@ def test_rollout_starts_when_the_window_opens():
     lab = Watched("cp", "w")
     run = lab.run(**SOON)
     run.succeeded()
-    assert (ends(run), 1200 <= lab.grants[0].at < 1220) == ([Decision.ROLL], True)
+    assert ends(run) == [Decision.ROLL]
+    assert 1200 <= lab.grants[0].at < 1220
     assert (run.report.exit, run.report.decision, run.report.sentence.count("up to date")) == (0, None, 2)
 
 
@@ -61,7 +62,8 @@ def test_rollout_starts_within_15_seconds_of_the_approval(queue):
     lab.at(301, lambda: lab.last.approve())
     run = lab.run(queue=queue, **APPROVAL)
     run.succeeded()
-    assert (ends(run), 301 <= run.waits[0][0] <= 317) == ([Decision.ROLL], True)
+    assert ends(run) == [Decision.ROLL]
+    assert 301 <= run.waits[0][0] <= 317
     assert [step.name for step in read_steps(lab.workflow)] == ["control-plane", "preflight", "workers"]
     assert [step for step, _ in pods_of(lab.workflow)][-4:] == ["workers", "wait", "preflight", "workers"]
     assert any(line.startswith("--- wait, attempt 1") for line in timelines.lines(lab.workflow, run.name))
@@ -107,7 +109,10 @@ def test_alert_is_raised_if_a_down_machine_still_blocks_the_rollout_after_the_ma
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "cp-2"))
     run = lab.run(HOUR + 400, **SOON)
-    assert (run.exit, run.waits, lab.alerting, len(lab.pages("Held since"))) == (None, [], True, 1)
+    assert run.exit is None
+    assert run.waits == []
+    assert lab.alerting is True
+    assert len(lab.pages("Held since")) == 1
 
 
 @both_waits
@@ -118,7 +123,9 @@ def test_waiting_run_is_superseded_by_newly_triggered_run(wait, pools):
         lab.at(300 + 10 * index, lambda pool=pool: lab.commit(pool))
     lab.at(315, lab.trigger)
     run = lab.run(**wait)
-    assert (run.report.exit, run.report.decision, run.waits[0][0] < 345) == (0, Decision.SUPERSEDED, True)
+    assert run.report.exit == 0
+    assert run.report.decision == Decision.SUPERSEDED
+    assert run.waits[0][0] < 345
     assert (lab.grants, suspensions.approved(lab.workflow)) == ([], frozenset())
     assert [each.event for each in lab.messages if each.event in ("finished", "failed")] == []
 
@@ -133,7 +140,8 @@ def test_waiting_run_asks_for_approval_again_after_a_new_commit_changes_the_cont
     lab = Watched("w")
     lab.at(300, lambda: lab.commit("cp"))
     run = lab.run(1500, **APPROVAL)
-    assert (330 <= run.waits[0][0] < 345, sorted(lab.permitted)) == (True, ["cp-1", "cp-2", "cp-3"])
+    assert 330 <= run.waits[0][0] < 345
+    assert sorted(lab.permitted) == ["cp-1", "cp-2", "cp-3"]
     assert len({each.key for each in run.suspensions}) == len(run.suspensions) == 2
 
 
@@ -143,7 +151,9 @@ def test_commit_that_changes_the_workers_fails_a_run_that_is_waiting_for_a_windo
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**wait)
     run.refused("new-run")
-    assert (run.waits[0][0] < 345, run.report.exit, len(lab.pages("submit"))) == (True, 3, 1)
+    assert run.waits[0][0] < 345
+    assert run.report.exit == 3
+    assert len(lab.pages("submit")) == 1
     assert lab.run(100, **wait).suspension
 
 
@@ -191,7 +201,8 @@ def test_deleting_the_cluster_while_a_run_awaits_approval_fails_the_run_without_
     lab = Watched("w")
     lab.at(300, lambda: lab.remove(lab.cluster))
     run = lab.run(**APPROVAL)
-    assert (bool(run.exit), suspensions.approved(lab.workflow)) == (True, frozenset())
+    assert run.exit
+    assert suspensions.approved(lab.workflow) == frozenset()
 
 
 def test_waiting_run_fails_when_the_argo_suspend_node_for_approval_fails():
@@ -205,11 +216,13 @@ def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_
     lab = Watched("w")
     run = lab.run(300, **wait)
     active = suspensions.active(lab.workflow)
-    assert (active.watched, active.needs_approval) == (True, wait is APPROVAL)
+    assert active.watched is True
+    assert active.needs_approval == (wait is APPROVAL)
     lab.workflow_spec = {"shutdown": "Stop"}
     run.fail_pod()
     result = run.step("report")
-    assert (result.exit, "stopped while it was suspended" in result.sentence) == (75, True)
+    assert result.exit == 75
+    assert "stopped while it was suspended" in result.sentence
 
 
 @pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
@@ -219,7 +232,8 @@ def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_u
     lab.at(1200, lambda: lab.last.approval and lab.last.approve())
     run = lab.run(deadline="10m", **wait)
     run.succeeded()
-    assert (ends(run), lab.grants[0].at >= 1200) == ([Decision.ROLL], True)
+    assert ends(run) == [Decision.ROLL]
+    assert lab.grants[0].at >= 1200
     assert sum(each.event == "held" for each in lab.messages) == 1
 
 
@@ -290,7 +304,8 @@ def test_run_keeps_evaluating_a_failing_health_check_after_it_lets_other_cluster
     lab.check(lambda: lab.seconds > 2 * HOUR)
     run = lab.run(3 * HOUR, queue=True)
     run.succeeded()
-    assert (ends(run), lab.grants[0].at < 2 * HOUR + 120) == ([Decision.ROLL], True)
+    assert ends(run) == [Decision.ROLL]
+    assert lab.grants[0].at < 2 * HOUR + 120
 
 
 @pytest.mark.thorough
@@ -300,7 +315,9 @@ def test_approval_reminder_is_sent_within_an_hour_and_then_daily():
     lab.at(HOUR, lambda: first.append(len(lab.pages("approval"))))
     first: list[int] = []
     lab.run(DAY + HOUR, **APPROVAL)
-    assert (first, len(lab.pages("approval")), lab.alerting) == ([1], 2, True)
+    assert first == [1]
+    assert len(lab.pages("approval")) == 2
+    assert lab.alerting is True
 
 
 @both_waits
@@ -317,6 +334,7 @@ def test_waiting_run_renews_its_lease_and_otherwise_makes_at_most_12_requests_a_
     lab.run(1510, **wait)
     requests, renewed = ((after - before) / 20 for before, after in zip(*counts, strict=True))
     print(f"per minute: {requests - renewed} requests, {renewed} renewals")
-    assert (requests - renewed <= 12, renewed <= 4.1) == (True, True)
+    assert requests - renewed <= 12
+    assert renewed <= 4.1
     assert lab.find("Lease", LEASE).body["spec"]["renewTime"][:16] == f"{lab.now():%FT%R}"
     assert "is held" in permit_edits.status(lab)["message"]

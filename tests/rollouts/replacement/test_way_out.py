@@ -77,7 +77,8 @@ def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_
     for name in ("cp-4", "cp-5", "cp-6"):
         lab.on_ready(name, faults.power_loss, lab, name, delay=600)
     lab.run(1500, maxConcurrentUnavailable=budget, pollInterval="2m", **canary(soak="30m"))
-    assert (lab.removed, lab.etcd_quorum_lost) == (["cp-1"], False)
+    assert lab.removed == ["cp-1"]
+    assert lab.etcd_quorum_lost is False
 
 
 @pytest.mark.parametrize("lost", ["w-1", "w-2", "w-3"])

@@ -84,7 +84,8 @@ def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     down = world.cluster.seconds
     world.fail("a-3", seconds=30)
     world.run("--machine a-3").succeeded()
-    assert (world.removed, world.removed_at("a-3") >= down + REPAIR_AFTER) == (["a-1", "a-3", "a-2"], True)
+    assert world.removed == ["a-1", "a-3", "a-2"]
+    assert world.removed_at("a-3") >= down + REPAIR_AFTER
 
 
 @GUARDS
@@ -96,7 +97,8 @@ def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard
         correct(world, pool)
     world.run(seconds=3600)
     pages = "\n".join(each.text for each in world.history.notices if each.urgent)
-    assert (set(re.findall(LETS_GO, pages)), "gate open" in pages) == ({successor}, False)
+    assert set(re.findall(LETS_GO, pages)) == {successor}
+    assert "gate open" not in pages
 
 
 @GUARDS

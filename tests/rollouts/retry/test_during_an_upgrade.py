@@ -32,7 +32,8 @@ def test_cycle_offers_an_override_beside_a_doubtful_successor_only_if_no_worker_
     world.on("ready", world.cluster.scale, "c", 1, delay=10)
     world.run(seconds=300)
     page = [each.text for each in world.history.notices if "[cycle]" in each.text][-1]
-    assert (CREATES in page, "gate open" in page) == (joins, not joins)
+    assert (CREATES in page) == joins
+    assert ("gate open" in page) == (not joins)
     assert ("the storage of cp-4" in page) == (not joins)
 
 
@@ -45,4 +46,5 @@ def test_cycle_through_a_shared_budget_offers_no_override_beside_a_doubtful_succ
     world.on("ready", world.cluster.scale, "c", 1, delay=10)
     world.run(seconds=300)
     printed = everything_printed(world, world.run("--acknowledge", seconds=900))
-    assert (CREATES in printed, "gate open" in printed) == (True, False)
+    assert CREATES in printed
+    assert "gate open" not in printed

@@ -27,7 +27,8 @@ def break_the_disk_of(name, monkeypatch):
 def assert_only_postpones_the_scale_down(world):
     world.cluster.scale("a", 2)
     printed = everything_printed(world, world.run("--acknowledge", seconds=300))
-    assert ("set replicas of MachineDeployment a to 3" in printed, "gate open" in printed) == (True, False)
+    assert "set replicas of MachineDeployment a to 3" in printed
+    assert "gate open" not in printed
 
 
 @GUARDS
@@ -64,7 +65,8 @@ def scaled_down_with_a_budget_of_two(monkeypatch):
 def test_override_for_the_successor_that_would_take_a_healthy_machine_along(monkeypatch):
     world = scaled_down_with_a_budget_of_two(monkeypatch)
     printed = everything_printed(world, world.run("--acknowledge", seconds=4000))
-    assert ("--machine a-6" in printed, "gate open" in printed) == (True, False)
+    assert "--machine a-6" in printed
+    assert "gate open" not in printed
 
 
 def test_retry_postpones_a_scale_down_that_would_take_a_healthy_machine_along(monkeypatch):
@@ -95,7 +97,8 @@ def test_scale_down_beside_a_successor_that_never_becomes_ready():
     correct(world, "a")
     world.cluster.scale("a", 2)
     printed = everything_printed(world, world.run("--acknowledge", seconds=300))
-    assert ("set replicas of MachineDeployment a to" in printed, "remove them together" in printed) == (True, False)
+    assert "set replicas of MachineDeployment a to" in printed
+    assert "remove them together" not in printed
 
 
 def test_closing_warns_of_a_young_worker_that_has_served_and_is_down(monkeypatch):
@@ -115,7 +118,8 @@ def test_page_that_is_sent_while_a_flapping_check_passes(unmodelled_check):
     world.git.commit("a", bad=("a", NO_STORAGE))
     world.run(seconds=4200)
     pages = "\n".join(each.text for each in world.history.notices if each.urgent)
-    assert ("must do so for" in pages, "gate open" in pages) == (True, False)
+    assert "must do so for" in pages
+    assert "gate open" not in pages
 
 
 def test_page_about_before_hooks_that_were_repeated_in_vain(unmodelled_check, monkeypatch):
@@ -134,7 +138,9 @@ def test_page_about_before_hooks_that_were_repeated_in_vain(unmodelled_check, mo
     world.git.commit("a")
     world.run(seconds=3200)
     pages = "\n".join(each.text for each in world.history.notices if each.urgent)
-    assert (world.removed, BEFORE in pages, "gate open" in pages) == (["a-2"], True, False)
+    assert world.removed == ["a-2"]
+    assert BEFORE in pages
+    assert "gate open" not in pages
 
 
 def test_override_for_the_successor_warns_of_the_machine_that_cluster_api_asks_for_first():

@@ -98,7 +98,8 @@ def test_retry_waits_for_the_heartbeat_of_every_other_node(silent):
     world = reverted(connected=True)
     world.mute(silent, until=800)
     run = world.run("--machine a-3")
-    assert (run.exit, says(run.logged("heartbeat"), silent)) == (0, True)
+    assert run.exit == 0
+    assert says(run.logged("heartbeat"), silent) is True
     assert world.removed_at("a-3") > 800
 
 
@@ -108,7 +109,8 @@ def test_retry_waits_for_the_preconditions(monkeypatch):
     world.install(preconditions="localVolumes")
     world.cluster.at(800, lambda: workload.remove(CLAIMS, "data"))
     run = world.run("--machine a-3")
-    assert (run.exit, says(run.logged("local-volume"), "a-3")) == (0, True)
+    assert run.exit == 0
+    assert says(run.logged("local-volume"), "a-3") is True
     assert world.removed_at("a-3") > 800
 
 
@@ -132,7 +134,8 @@ def test_retry_waits_for_a_window():
     world = reverted()
     world.install(windows=CLOSED_WINDOW)
     run = world.run("--machine a-3", seconds=600)
-    assert (world.permitted, bool(run.logged("window"))) == (["a-1"], True)
+    assert world.permitted == ["a-1"]
+    assert run.logged("window")
 
 
 def test_retry_waits_for_an_approval():
@@ -147,7 +150,8 @@ def test_control_plane_successor_stays_while_another_etcd_member_is_down():
     world = reverted("cp")
     world.fail("cp-2", fault=etcd_faults.stop_etcd, seconds=60)
     run = world.run("--machine cp-4", seconds=600)
-    assert (world.permitted, "[quorum]" in run.log) == (["cp-1"], True)
+    assert world.permitted == ["cp-1"]
+    assert "[quorum]" in run.log
 
 
 def test_two_retries_go_one_after_the_other_with_a_budget_of_two():
@@ -236,4 +240,5 @@ def test_successor_that_was_taken_down_still_waits_for_a_window():
     world.install(windows=CLOSED_WINDOW)
     world.fail("a-3")
     run = world.run("--machine a-3", seconds=900)
-    assert (world.removed, "[window]" in run.log) == (["a-1"], True)
+    assert world.removed == ["a-1"]
+    assert "[window]" in run.log

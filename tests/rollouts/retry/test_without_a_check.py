@@ -46,11 +46,15 @@ def test_named_successor_keeps_its_record_open_after_the_soak_time() -> None:
     world.git.commit("a")
     world.cluster.advance(600)
     run = world.run("--machine a-3")
-    assert (run.exit, "[retry]" in run.sentence, world.removed) == (3, True, ["a-1"])
+    assert run.exit == 3
+    assert "[retry]" in run.sentence
+    assert world.removed == ["a-1"]
 
 
 @pytest.mark.parametrize("name", ["a-3", "a-33"], ids=["not outdated yet", "misspelt"])
 def test_name_that_cannot_be_retried_refuses_the_run(name: str) -> None:
     world = stopped_in_the_soak_time(("a", NO_STORAGE))
     run = world.run(f"--machine {name}")
-    assert (run.exit, f"{name} cannot be retried" in run.sentence, world.removed) == (3, True, ["a-1"])
+    assert run.exit == 3
+    assert f"{name} cannot be retried" in run.sentence
+    assert world.removed == ["a-1"]

@@ -252,7 +252,8 @@ class Run:
         assert self.cluster.converged, self.sentence
 
     def refused(self, rule: str) -> None:
-        assert (self.exit, f"[{rule}]" in self.sentence) == (3, True), self.sentence
+        assert self.exit == 3, self.sentence
+        assert f"[{rule}]" in self.sentence, self.sentence
 
 
 def pages(cluster: Cluster) -> list[str]:

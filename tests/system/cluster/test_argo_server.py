@@ -102,7 +102,8 @@ def test_argo_retry_reruns_only_the_report_step_while_argo_resubmit_starts_a_new
     assert result(run).exit is Exit.REFUSED
     preflight, report = began(run, "preflight"), began(run, "report")
     assert result(server.press("retry", run)).sentence.startswith("two are down")
-    assert (began(run, "preflight") == preflight, began(run, "report") == report) == (True, False)
+    assert began(run, "preflight") == preflight
+    assert began(run, "report") != report
 
     again = server.press("resubmit", run)
     assert result(again).exit is Exit.REFUSED

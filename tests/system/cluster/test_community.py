@@ -108,7 +108,9 @@ def test_changing_a_pools_image_factory_settings_makes_its_machines_outdated(lab
         watching = observer(lab, client)
         snapshot = watching.poll()
         (pool,) = snapshot.pools
-        assert (pool.provider, pool.etcd_healthy, pool.ungated) == ("talos-community", True, "")
+        assert pool.provider == "talos-community"
+        assert pool.etcd_healthy is True
+        assert pool.ungated == ""
         assert not is_outdated(snapshot, pool)
         control_plane = path_of(lab.exported("talos-control-plane.yaml"))
         set_image(control_plane, {"controlPlaneConfig": {"controlplane": {"imageFactory": IMAGE}}})
@@ -201,7 +203,8 @@ def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider
         with lab.as_runner() as client:
             watching = observer(lab, client)
             snapshot = watching.poll()
-            assert (snapshot.pools[0].provider, is_outdated(snapshot, snapshot.pools[0])) == ("talos", False)
+            assert snapshot.pools[0].provider == "talos"
+            assert is_outdated(snapshot, snapshot.pools[0]) is False
 
             lab.serve(newer.pop("TalosControlPlane"))
             manifest = lab.exported("talos-control-plane.yaml")
@@ -210,7 +213,8 @@ def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider
             change = {"spec": stored | {"machineTemplate": manifest["spec"]["machineTemplate"]}}
             until(partial(lab.send, "PATCH", path_of(manifest), change), 200)
             snapshot = watching.poll(watching.kinds)
-            assert (snapshot.pools[0].provider, bool(snapshot.pools[0].unknown)) == ("talos-community", True)
+            assert snapshot.pools[0].provider == "talos-community"
+            assert snapshot.pools[0].unknown
 
             lab.serve(*newer.values())
             snapshot = watching.poll()

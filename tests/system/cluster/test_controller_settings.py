@@ -142,7 +142,9 @@ def test_step_is_ended_by_the_workflow_deadline_not_by_controller_default_timeou
 
     result = result_of(run.workflow())
     assert result is not None
-    assert (run.phase, result.exit != 0, "deadline" in result.text) == ("Failed", True, True), result
+    assert run.phase == "Failed", result
+    assert result.exit != 0, result
+    assert "deadline" in result.text, result
     (attempt,) = (node for node in run.nodes("preflight") if node["type"] == "Pod")
     assert datetime.fromisoformat(attempt["finishedAt"]) - datetime.fromisoformat(attempt["startedAt"]) > timedelta(
         seconds=10

@@ -74,7 +74,8 @@ def test_policy_rejects(gates: Gates, name: str) -> None:
     case = REJECTED[name]
     for version, answer in zip(case.versions, play(gates(case.on), case), strict=True):
         code = 403 if "held" in case.says or "permit has expired" in case.says else 422
-        assert (answer.code, case.says in answer.message) == (code, True), f"{version}: {answer.message}"
+        assert answer.code == code, f"{version}: {answer.message}"
+        assert case.says in answer.message, f"{version}: {answer.message}"
 
 
 @pytest.mark.parametrize("name", ADMITTED)

@@ -83,7 +83,8 @@ def test_every_kind_of_write_is_rejected_once_time_alone_has_expired_its_permit(
     for how in ("patch", "apply", "update"):
         for dry_run in (True, False):
             answer = attempt(gate, body, change, how, dry_run=dry_run)
-            assert (answer.code, EXPIRED in answer.message) == (403, True), (how, dry_run, answer.message)
+            assert answer.code == 403, (how, dry_run, answer.message)
+            assert EXPIRED in answer.message, (how, dry_run, answer.message)
 
 
 def test_second_write_of_a_manager_within_one_second_has_a_clock(gate: Gate) -> None:
@@ -116,7 +117,8 @@ def test_without_managed_fields_only_a_permit_without_an_expiry_is_valid(gate: G
     assert attempt(gate, permitted(gate, "Machine", None, managedFields=[{}]), LEAVE.body).code == 200
     body = permitted(gate, "Machine", LATER, managedFields=[{}])
     answer = attempt(gate, body, LEAVE.body)
-    assert (answer.code, NO_CLOCK in answer.message) == (403, True), answer.message
+    assert answer.code == 403, answer.message
+    assert NO_CLOCK in answer.message, answer.message
     management.run("sh", "-c", f"NS={gate.namespace} MACHINE={body['metadata']['name']}; {restore_command()}")
     assert attempt(gate, body, LEAVE.body).code == 200
 
@@ -143,4 +145,6 @@ def test_probe_proves_the_clock_only_while_the_rollout_permit_has_managed_fields
             blind = found()
         finally:
             gate.apply(*gate.permits)
-        assert (blind.problem, "managedFields" in blind.no_expiry, found().no_expiry) == (None, True, None)
+        assert blind.problem is None
+        assert "managedFields" in blind.no_expiry
+        assert found().no_expiry is None

@@ -142,7 +142,8 @@ def test_write_rejected_by_the_admission_policy_increments_the_metrics_that_the_
     gate.attempt("machinesets/b", TOUCH.body)
     gate.attempt("machinesets/b", scale(2))
     after = counts()
-    assert (after[0] - before[0], after[1] > before[1]) == (1, True)
+    assert after[0] - before[0] == 1
+    assert after[1] > before[1]
 
 
 def test_missing_rollout_permit_blocks_writes_for_its_own_cluster_but_not_for_other_clusters(

@@ -249,7 +249,8 @@ def gate(management: Management) -> Iterator[Gate]:
 @pytest.mark.parametrize("name", REJECTED)
 def test_deleting_a_protected_pool_or_scaling_it_down_beyond_the_budget_is_rejected(gate: Gate, name: str) -> None:
     answer = REJECTED[name].play(gate)
-    assert (answer.code, "protected by capi-rollout" in answer.message) == (403, True), answer.message
+    assert answer.code == 403, answer.message
+    assert "protected by capi-rollout" in answer.message, answer.message
 
 
 @pytest.mark.parametrize("name", ADMITTED)

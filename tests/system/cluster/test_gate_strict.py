@@ -82,7 +82,8 @@ def test_cluster_that_may_have_machines_cannot_be_deleted(
 ) -> None:
     set_counts(gate, control_plane, workers)
     answer = delete(gate, target, version)
-    assert (answer.code >= 400, "deleting Cluster a removes" in answer.message) == (rejected, rejected), answer.message
+    assert (answer.code >= 400) == rejected, answer.message
+    assert ("deleting Cluster a removes" in answer.message) == rejected, answer.message
 
 
 def set_counts(gate: Gate, control_plane: int | None, workers: int | None) -> None:

@@ -114,4 +114,5 @@ def test_gate_without_an_expiry_is_live_but_proves_no_clock(installation: Instal
         installation.use(*versions)
         gate.set_status({})
         found = enforcement(client, client, read_gate(client, gate.namespace, "a"))
-        assert (found.problem, found.no_expiry is None) == (None, has_clock)
+        assert found.problem is None
+        assert (found.no_expiry is None) == has_clock

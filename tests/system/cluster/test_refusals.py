@@ -228,13 +228,15 @@ def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_clust
     paused = changed(management, CLUSTER, {"spec": {"paused": True}}, {"spec": {"paused": False}})
     with paused, changed(management, TCP, NEWER, OLDER), changed(management, MD, MD_NEWER, MD_OLDER):
         code, said = ask(management, "--budget-scope", "cluster")
-    assert (code, "[shared-budget]" in said) == (3, True)
+    assert code == 3
+    assert "[shared-budget]" in said
 
 
 def test_preflight_reports_a_replica_change_as_scaling_and_exits_0(management: Management, talos: str) -> None:
     with frozen(management), changed(management, TCP, {"spec": {"replicas": 5}}, {"spec": {"replicas": 3}}):
         code, said = ask(management)
-    assert (code, "scaling: " in said) == (0, True)
+    assert code == 0
+    assert "scaling: " in said
 
 
 @pytest.mark.deep
@@ -257,7 +259,8 @@ def test_preflight_does_not_refuse_a_run_while_cluster_api_is_scaling_up_the_wor
 
 def test_preflight_reports_a_settled_cluster_as_converged(management: Management, talos: str) -> None:
     code, said = ask(management)
-    assert (code, "converged: " in said) == (0, True)
+    assert code == 0
+    assert "converged: " in said
 
 
 OLD_ENOUGH = ("--workers-timeout", "1s")

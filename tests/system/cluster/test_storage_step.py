@@ -51,4 +51,5 @@ def test_steps_report_a_missing_kubeconfig_their_record_and_a_refusal_to_the_run
     assert steps.run(Phase.AFTER_MACHINE, prepared=prepared)[0].failure == ""
 
     found, pods = steps.run(Phase.AFTER_MACHINE)
-    assert (f"By hand: {profile.manual}" in found.failure, pods) == (True, 1), found
+    assert f"By hand: {profile.manual}" in found.failure, found
+    assert pods == 1, found

@@ -119,7 +119,8 @@ def test_workflow_submitted_with_the_workers_step_as_its_entrypoint_still_runs_t
 ) -> None:
     run = started(management, entrypoint="workers").ended()
     said = run.nodes("report")[-1]["message"]  # with a step as entrypoint, the Workflow's message is Argo's own
-    assert (run.phase, said.startswith("main: Error (exit code 3): refused: ")) == ("Failed", True), said
+    assert run.phase == "Failed", said
+    assert said.startswith("main: Error (exit code 3): refused: "), said
     assert "paused" in said
 
 

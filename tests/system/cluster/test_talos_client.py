@@ -107,7 +107,8 @@ def test_etcd_query_on_a_worker_fails_as_unimplemented(lab: Lab, operator: Calle
     as_control_plane = Target("uid", lab.worker.name, lab.worker.node, lab.worker.addresses, control_plane=True)
     found = operator.client().ask([as_control_plane]).etcd["uid"]
     assert isinstance(found, Unanswered)
-    assert (found.why, "UNIMPLEMENTED" in found.text) == (NoAnswer.BROKEN, True)
+    assert found.why == NoAnswer.BROKEN
+    assert "UNIMPLEMENTED" in found.text
 
 
 # A reboot

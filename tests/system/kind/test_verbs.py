@@ -66,7 +66,8 @@ def test_cluster_status_command_fails_with_a_hint_when_the_kind_node_is_stopped_
 ) -> None:
     on_kind.node = node
     code, said = shell("status")
-    assert (code, f"{seen}; next: scripts/cluster up --provider kind" in said) == (1, True)
+    assert code == 1
+    assert f"{seen}; next: scripts/cluster up --provider kind" in said
 
 
 def test_kind_cluster_without_a_kubeconfig_is_reported_as_half_created(on_kind: Machine, shell: Shell) -> None:
@@ -77,7 +78,8 @@ def test_kind_cluster_without_a_kubeconfig_is_reported_as_half_created(on_kind: 
 
 def test_env_prints_kind_kubeconfig(on_kind: Machine, shell: Shell) -> None:
     code, said = shell("env")
-    assert (code, f'KUBECONFIG="{on_kind.kubeconfig}"' in said) == (0, True)
+    assert code == 0
+    assert f'KUBECONFIG="{on_kind.kubeconfig}"' in said
 
 
 @pytest.mark.parametrize("words", ["lab kubeadm x", "delete-lab x"])
@@ -103,7 +105,8 @@ def test_talos_lab_command_redeploys_the_fake_talos_provider_with_new_flags(on_k
 
 def test_down_with_purge_deletes_the_kind_cluster_and_its_state_folder(on_kind: Machine, shell: Shell) -> None:
     assert shell("down --purge")[0] == 0
-    assert (on_kind.node, on_kind.folder.exists()) == ("", False)
+    assert on_kind.node == ""
+    assert not on_kind.folder.exists()
 
 
 def test_down_command_succeeds_if_the_kind_node_was_already_removed(on_kind: Machine, shell: Shell) -> None:
@@ -124,7 +127,8 @@ def test_cluster_script_refuses_subcommands_that_do_not_work_on_a_kind_cluster(
     on_kind: Machine, shell: Shell, words: str
 ) -> None:
     code, said = shell(words)
-    assert (code, REFUSALS[words] in said) == (1, True)
+    assert code == 1
+    assert REFUSALS[words] in said
 
 
 def test_starting_a_kind_cluster_is_refused_while_a_test_cluster_runs_as_local_processes(
@@ -139,7 +143,9 @@ def test_starting_a_kind_cluster_is_refused_while_a_test_cluster_runs_as_local_p
 def test_unreachable_docker_daemon_is_reported_with_reason(on_kind: Machine, shell: Shell, words: str) -> None:
     on_kind.refused["docker version"] = "Cannot connect to the Docker daemon"
     code, said = shell(words)
-    assert (code, "Cannot connect to the Docker daemon" in said, "next: " in said) == (1, True, True)
+    assert code == 1
+    assert "Cannot connect to the Docker daemon" in said
+    assert "next: " in said
 
 
 def test_up_command_lists_the_missing_programs_before_it_creates_anything(
@@ -147,7 +153,8 @@ def test_up_command_lists_the_missing_programs_before_it_creates_anything(
 ) -> None:
     monkeypatch.setattr("ci.cluster.kind.docker.shutil.which", lambda *_, **__: None)
     assert "not on PATH: docker, kind, kubectl, clusterctl, go; next: install" in shell("up --provider kind")[1]
-    assert (machine.called, machine.folder.exists()) == ([], False)
+    assert machine.called == []
+    assert not machine.folder.exists()
 
 
 def test_image_command_prints_the_error_and_exits_1_if_the_build_fails(

@@ -34,7 +34,8 @@ def test_status_explain_and_runs_commands_show_that_workflow_was_suspended_in_ar
     assert warnings(lab) == [("suspended", [f"argo resume -n argo {RUN}", STOP])]
     for verb in ("status", "explain", "runs"):
         text = lab.cli(verb).stdout
-        assert ("suspended in Argo" in text, "goes next" in text) == (True, False)
+        assert "suspended in Argo" in text
+        assert "goes next" not in text
 
 
 def test_cli_reports_only_once_that_the_followed_workflow_was_suspended_in_argo(lab: Enforced) -> None:
@@ -52,7 +53,8 @@ def test_stop_clears_suspend_and_sets_shutdown_in_one_write(lab: Enforced, befor
         assert warnings(lab) == [("suspended", [STOP])]
     assert lab.cli("stop").exit_code == 0
     spec = workflow(lab)["spec"]
-    assert ("suspend" in spec, spec["shutdown"]) == (False, after)
+    assert "suspend" not in spec
+    assert spec["shutdown"] == after
     assert sum(each.startswith("PUT") and "/workflows/" in each for each in lab.seen) == 1
 
 
@@ -61,7 +63,9 @@ def test_approve_command_is_refused_while_the_workflow_has_spec_suspend_set(lab:
     set_spec(lab, suspend=True)
     refused = lab.cli("approve")
     ((_, (lift, _)),) = warnings(lab)
-    assert (refused.exit_code, lift in refused.stderr, approved(workflow(lab))) == (3, True, frozenset())
+    assert refused.exit_code == 3
+    assert lift in refused.stderr
+    assert approved(workflow(lab)) == frozenset()
     assert lift == f"""kubectl -n argo patch workflow {RUN} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
     set_spec(lab, suspend=None)
     assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (0, {key})

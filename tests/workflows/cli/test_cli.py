@@ -40,7 +40,8 @@ def test_output_has_no_colour_when_not_a_terminal(run: Run) -> None:
 
 def test_unknown_command_flag_or_output_format_exits_2(run: Run) -> None:
     result = run("submot")
-    assert (result.exit_code, "Did you mean 'submit'" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "Did you mean 'submit'" in result.stderr
     assert run("submit", "--scpoe", "all").exit_code == 2
     assert run("submit", "-o", "xml").exit_code == 2
 
@@ -123,7 +124,9 @@ def test_export_lists_the_resources_that_the_user_must_add_to_their_own_kustomiz
     assert mine.read_text() == "resources: [argo.yaml]\n"
     mine.write_text(": [")
     result = run("export")
-    assert (result.exit_code, "not YAML" in result.stderr, "Nothing was written" in result.stderr) == (3, True, True)
+    assert result.exit_code == 3
+    assert "not YAML" in result.stderr
+    assert "Nothing was written" in result.stderr
 
 
 def test_invalid_config_file_exits_2_without_traceback(run: Run, folder: Path) -> None:
@@ -157,7 +160,8 @@ def test_rehearse_applies_and_validates_run_parameter_flags(run: Run) -> None:
     assert run("rehearse", "late-nodes").exit_code == 0
     assert run("rehearse", "late-nodes", "--handover-grace", "0s").exit_code == 3
     result = run("rehearse", "healthy", "--handover-grace", "0")
-    assert (result.exit_code, "handoverGrace (--handover-grace)" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "handoverGrace (--handover-grace)" in result.stderr
 
 
 def test_rehearse_rejects_unknown_scenario_with_suggestion(run: Run) -> None:
@@ -179,7 +183,8 @@ def test_plan_exits_78_if_cluster_api_is_not_installed(on: Run, api: FakeApi) ->
 
 def test_traceback_is_shown_only_with_debug_flag(run: Run) -> None:
     result = run("--debug", "submit")
-    assert (result.exit_code, "Traceback" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "Traceback" in result.stderr
     assert "Traceback" not in run("submit").stderr
 
 

@@ -49,4 +49,6 @@ def test_permit_of_a_dead_run_is_not_blamed_on_back_off(lab: Enforced, seconds: 
     lab.person.advance(15)
     text = lab.cli("explain").stdout
     assert expected in commands_in(text)[0]
-    assert ("[permit]" in text, "/nudge=" in text, "[back-off]" in text) == (True, False, False)
+    assert "[permit]" in text
+    assert "/nudge=" not in text
+    assert "[back-off]" not in text

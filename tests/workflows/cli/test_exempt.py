@@ -51,7 +51,9 @@ def test_status_explain_and_plan_do_not_report_an_exempt_pool_as_blocked_or_its_
     exempt(lab, pool)
     for verb in ("status", "explain", "plan"):
         done = lab.cli(verb)
-        assert (done.exit_code, "held" in done.stdout, "maxSurge" in done.stdout) == (0, False, False), done.stdout
+        assert done.exit_code == 0, done.stdout
+        assert "held" not in done.stdout, done.stdout
+        assert "maxSurge" not in done.stdout, done.stdout
     configure(folder, "homelab")
     assert states(run("status", "--all", "-o", "json").stdout)[0][1] != "held"
 
@@ -61,7 +63,9 @@ def test_gate_open_rejects_exempt_pool(lab: Enforced, pool: str) -> None:
     exempt(lab, pool)
     for target in (("--pool", pool), ("--machine", f"{pool}-2")):
         done = lab.cli("gate", "open", "--reason", "x", "--yes", *target)
-        assert (done.exit_code != 0, "exempt" in done.stderr, permit_edits.status(lab.person)) == (True, True, {})
+        assert done.exit_code != 0
+        assert "exempt" in done.stderr
+        assert permit_edits.status(lab.person) == {}
 
 
 @pytest.mark.parametrize(("pool", "paused"), [(CP, True), (SECOND, False)])
@@ -70,7 +74,8 @@ def test_brake_command_does_not_pause_an_exempt_worker_pool_and_reports_that_it_
 ) -> None:
     exempt(lab, pool)
     done = lab.cli("brake", "--yes")
-    assert (PAUSED_ANNOTATION in lab.person.pool(pool).annotations, "exempt" in done.stderr) == (paused, not paused)
+    assert (PAUSED_ANNOTATION in lab.person.pool(pool).annotations) == paused
+    assert ("exempt" in done.stderr) == (not paused)
 
 
 @pytest.mark.parametrize("others", [True, False])
@@ -82,7 +87,8 @@ def test_plan_predicts_the_runs_result_for_a_pool_with_an_unsupported_rollout_st
         setattr(lab.person.pool(SECOND), name, value)
     lab.commit(SECOND, *[FIRST] * others)
     plan, refused = lab.document("plan"), "max_surge" in strategy and not others
-    assert (plan["exit"], plan["decision"] == "roll") == (3 * refused, others)
+    assert plan["exit"] == 3 * refused
+    assert (plan["decision"] == "roll") == others
     assert "paused" not in lab.cli("status").stdout
     announced = [each["level"] for each in plan["insights"] if each["rule"] in ("strategy", "max-surge")]
     assert announced == (["error" if refused else "warning"] if "max_surge" in strategy else [])
@@ -101,7 +107,9 @@ def test_stop_command_does_not_claim_that_the_gate_blocks_an_exempt_control_plan
     exempt(lab, CP)
     supervise(lab, 1, step="control-plane", checks="", exempt=KEYS[CP])
     text = lab.cli("stop").stdout
-    assert (RUN in text, "held" in text, "exempt" in text) == (True, False, True)
+    assert RUN in text
+    assert "held" not in text
+    assert "exempt" in text
 
 
 @pytest.mark.parametrize("key", [{"controlPlane": True}, {"machineDeployments": ["homelab-workers"]}])
@@ -115,7 +123,8 @@ def test_rehearse_command_succeeds_for_an_exempt_pool_with_max_surge_1(
     pool["maxSurge"] = 1
     (folder / "saved.yaml").write_text(yaml.safe_dump(saved))
     played = json.loads(run("rehearse", "--snapshot", "saved.yaml", "-o", "json").stdout)
-    assert (played["exit"], "exempt" in played["summary"]) == (0, True), played["sentence"]
+    assert played["exit"] == 0, played["sentence"]
+    assert "exempt" in played["summary"], played["sentence"]
     assert not [line for line in played["lines"] if "granted" in line["text"] and pool["name"] in line["text"]]
 
 
@@ -144,7 +153,8 @@ def test_doctor_accepts_unsupported_provider_version_if_the_control_plane_is_exe
 def test_doctor_warns_about_exemption_for_nonexistent_machine_deployment(run: Run, folder: Path) -> None:
     write_site(folder, machineDeployments=["homelab-workers", "homelab-worker"], controlPlane=True)
     found = problems(run)
-    assert (found["exempt"][0], "homelab-worker" in found["exempt"][1]) == ("unknown", True)
+    assert found["exempt"][0] == "unknown"
+    assert "homelab-worker" in found["exempt"][1]
     assert "holds the exempt pool workers/homelab-worker " in found["admission-gate"][1]
 
 
@@ -154,4 +164,5 @@ def test_doctor_fails_if_the_admission_policy_exempts_a_pool_that_the_config_fil
 ) -> None:
     write_site(folder, machineDeployments=["homelab-workers"])
     result, seen = problems(run)["admission-gate"]
-    assert (result, "exempts control-plane" in seen) == ("bad", True)
+    assert result == "bad"
+    assert "exempts control-plane" in seen

@@ -106,7 +106,8 @@ def test_explain_leads_with_one_sentence_and_keeps_lines_short_and_commands_apar
     prepare(lab)
     print(text := lab.cli("explain").stdout)
     headline, *lines = text.splitlines()
-    assert (headline, phrase in text) == (first, True)
+    assert headline == first
+    assert phrase in text
     commands = [line for line in lines if line.startswith("      ")]
     assert all(line.split()[0] in ("capi-rollout", "kubectl", "argo", "talosctl") for line in commands)
     assert not any("namespace storage" in line for line in commands), "foreign text offers no command"
@@ -129,7 +130,9 @@ HOLDS: dict[str, Callable[[Enforced], None]] = {
 def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforced, rule: str) -> None:
     HOLDS[rule](lab)
     text = lab.cli("explain").stdout
-    assert (f"[{rule}]" in text, "goes next" in text, " approve " in text) == (True, False, False)
+    assert f"[{rule}]" in text
+    assert "goes next" not in text
+    assert " approve " not in text
     assert ("unknown until a run" in text) == (rule in ("check", "unknown"))
     for verb in ("status", "plan")[: 1 if rule == "unknown" else 2]:  # `plan` evaluates the preconditions
         assert [each["rule"] for each in lab.document(verb)["gate"]["pending"]] == [rule]
@@ -157,7 +160,9 @@ def test_machine_that_no_run_has_seen_down_is_held_and_an_override_warns_of_that
     explained = lab.cli("explain").stdout
     opened = lab.cli("gate", "open", "--machine", f"{FIRST}-1", "--reason", "test", "--dry-run")
     held = f"whether {FIRST}-1 stays down is unknown until a run evaluates it"
-    assert (held in explained, SUBMIT in explained, "goes next" in explained) == (True, True, False)
+    assert held in explained
+    assert SUBMIT in explained
+    assert "goes next" not in explained
     assert f"a run would not permit this: {FIRST}-1 is held: {held}" in opened.output
 
 
@@ -165,7 +170,8 @@ def test_explain_does_not_promise_that_a_failing_check_recovers(lab: Enforced) -
     lab.commit(FIRST)
     supervise(lab, 2)
     text = lab.cli("explain").stdout
-    assert ("continues by itself" in text, "repair what it reports" in text) == (False, True)
+    assert "continues by itself" not in text
+    assert "repair what it reports" in text
 
 
 @pytest.mark.parametrize(("seconds", "state"), [(0, "unverified"), (300, "down")])
@@ -201,13 +207,15 @@ def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Pat
     lab.person.machine(f"{FIRST}-1").server = ""
     finish(lab.person, tmp_path, enforce="true", workersTimeout="15m")
     text = lab.cli("status").stdout
-    assert ("exit code 4" in text, "next:" in text) == (True, False)
+    assert "exit code 4" in text
+    assert "next:" not in text
 
 
 def test_status_refers_to_explain_for_the_remedies_of_a_refusal(lab: Enforced) -> None:
     lost_host(lab)
     notice = next(each for each in lab.cli("status").stdout.split("\n\n") if "[budget-left]" in each)
-    assert ("next:" in notice, notice.splitlines()[-1].strip()) == (False, "capi-rollout explain --cluster homelab")
+    assert "next:" not in notice
+    assert notice.splitlines()[-1].strip() == "capi-rollout explain --cluster homelab"
 
 
 def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_gate(lab: Enforced) -> None:

@@ -44,7 +44,8 @@ def check(expression: str) -> dict[str, object]:
 @pytest.mark.parametrize("command", ["export", "doctor", "plan", "status", "submit"])
 def test_a_command_without_a_config_file_suggests_init(command: str) -> None:
     result = cli(command)
-    assert (result.exit_code, "Next: capi-rollout init" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "Next: capi-rollout init" in result.stderr
 
 
 @pytest.mark.thorough
@@ -53,7 +54,8 @@ def test_init_without_a_kubeconfig_suggests_an_offline_command_that_works(
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
     result = cli("init")
-    assert (result.exit_code, "set KUBECONFIG" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "set KUBECONFIG" in result.stderr
     assert cli(result.stderr.rpartition("capi-rollout ")[2]).exit_code == 0
     assert SITE.exists()
 
@@ -77,7 +79,8 @@ def test_time_zone_of_a_maintenance_window_is_normalized_to_its_official_capital
 def test_cel_expression_missing_the_object_prefix_fails_export_with_a_hint(field: str) -> None:
     configure(checks=[check(f"{field} == 'x'")])
     result = cli("export")
-    assert (result.exit_code, f"write object.{field}" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert f"write object.{field}" in result.stderr
 
 
 def test_cel_expression_that_starts_with_a_dot_fails_export_with_a_hint() -> None:
@@ -106,7 +109,9 @@ def configure_check(*lines: str) -> None:
 def test_export_asks_for_quotes_around_a_check_value_that_yaml_would_change(lines: list[str]) -> None:
     configure_check(*lines)
     result = cli("export")
-    assert (result.exit_code, "; quote " in result.stderr, Path("overlay").exists()) == (2, True, False)
+    assert result.exit_code == 2
+    assert "; quote " in result.stderr
+    assert not Path("overlay").exists()
 
 
 @pytest.mark.parametrize("given", [Path, load, lambda path: load(path).with_hooks()], ids=["path", "site", "copy"])
@@ -140,7 +145,8 @@ def test_config_file_with_an_unquoted_negation_still_loads_for_commands_other_th
 def test_duration_given_as_a_number_fails_export_with_the_units_to_choose_from(settings: dict[str, object]) -> None:
     configure(**settings)
     result = cli("export")
-    assert (result.exit_code, "write 10s, 10m or 10h" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "write 10s, 10m or 10h" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -149,7 +155,8 @@ def test_duration_given_as_a_number_fails_export_with_the_units_to_choose_from(s
 def test_window_written_in_words_fails_export_with_the_accepted_form(window: str, hint: str) -> None:
     configure(windows=[window])
     result = cli("export")
-    assert (result.exit_code, hint in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert hint in result.stderr
 
 
 @pytest.mark.thorough
@@ -158,9 +165,11 @@ def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(m
     with monkeypatch.context() as patched:
         patched.setitem(sys.modules, "cel_expr_python", None)
         result = cli("export")
-    assert (result.exit_code, "not evaluated" in result.stderr) == (0, True)
+    assert result.exit_code == 0
+    assert "not evaluated" in result.stderr
     result = cli("export --check")
-    assert (result.exit_code, "not evaluated" in result.stderr) == (0, False)
+    assert result.exit_code == 0
+    assert "not evaluated" not in result.stderr
 
 
 @pytest.mark.thorough

@@ -56,7 +56,8 @@ def test_doctor_reports_a_wrong_service_account_for_the_provider_of_a_newly_adde
 ) -> None:
     rows = json.loads(done["doctor"]["stdout"])["checks"]
     (row,) = (each for each in rows if each["result"] == "bad" and each["check"] != "connection")
-    assert (row["check"], "programs/own" in row["next"]) == ("gate-provider", True)
+    assert row["check"] == "gate-provider"
+    assert "programs/own" in row["next"]
     assert [each["result"] for each in rows if each["check"] == "clusters" and KIND in each["seen"]] == ["good"]
 
 

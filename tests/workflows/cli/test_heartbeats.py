@@ -71,4 +71,5 @@ def test_leases_that_only_the_operator_cannot_reach_are_unknown(lab: Enforced, w
     store(lab, workload)
     workload.script = [failure(503, "")]
     (insight,) = (each for each in lab.document("status")["insights"] if each["rule"] == "heartbeat")
-    assert (insight["level"], "unknown until a run evaluates it" in insight["what"]) == ("info", True)
+    assert insight["level"] == "info"
+    assert "unknown until a run evaluates it" in insight["what"]

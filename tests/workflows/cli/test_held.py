@@ -43,7 +43,9 @@ def test_status_explain_and_plan_show_the_next_machine_and_the_submit_command_fo
         assert f"{SUBMIT} --watch" in text
         assert not any(word in text for word in (PAUSED_ANNOTATION, "no run is monitoring", "at the same time"))
     plan = lab.document("plan")
-    assert (plan["exit"], plan["enforced"], [pool["name"] for pool in plan["pools"]]) == (0, True, [CP, FIRST, SECOND])
+    assert plan["exit"] == 0
+    assert plan["enforced"] is True
+    assert [pool["name"] for pool in plan["pools"]] == [CP, FIRST, SECOND]
 
 
 @pytest.mark.thorough
@@ -71,7 +73,9 @@ def test_cli_does_not_claim_that_the_gate_blocks_the_rollout_if_the_gate_is_inac
     if missing == "permit":
         permit_edits.delete(lab.person)
     for text in screens(lab):
-        assert ("held" in text, "[gate]" in text, PAUSED_ANNOTATION in text) == (False, True, True)
+        assert "held" not in text
+        assert "[gate]" in text
+        assert PAUSED_ANNOTATION in text
     assert lab.cli("plan").exit_code == 3
 
 
@@ -96,7 +100,8 @@ def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_n
     lab.permit(FIRST)
     lab.person.advance(130)
     found = insights(lab)
-    assert ("back-off" in found, found["unused-permit"]["level"]) == (False, "warning")
+    assert "back-off" not in found
+    assert found["unused-permit"]["level"] == "warning"
     text = lab.cli("explain").stdout
     assert "the cause is unknown" in text
     assert "kubectl -n capi-system logs deployment/capi-controller-manager --since=20m" in commands_in(text)
@@ -136,7 +141,9 @@ def test_pool_is_not_reported_as_held_while_a_manual_override_opens_its_gate(lab
     lab.commit(FIRST)
     permit_edits.override(lab.person, f"MachineDeployment/{FIRST}")
     for text in screens(lab):
-        assert ("held" in text, "alice: repair" in text, "gate close" in text) == (False, True, True)
+        assert "held" not in text
+        assert "alice: repair" in text
+        assert "gate close" in text
 
 
 @pytest.mark.thorough
@@ -181,7 +188,8 @@ def test_status_does_not_suggest_a_kubectl_command_found_in_the_text_of_a_hold_a
     lab.person.touch(lab.person.cluster)
     lab.commit(FIRST)
     lift, submit = insights(lab)["hold"]["commands"]
-    assert (lift, SUBMIT in submit) == (f"kubectl -n default annotate cluster homelab {HOLD_ANNOTATION}-", True)
+    assert lift == f"kubectl -n default annotate cluster homelab {HOLD_ANNOTATION}-"
+    assert SUBMIT in submit
 
 
 @pytest.mark.thorough
@@ -193,7 +201,8 @@ def test_stop_command_suggests_pausing_cluster_api_only_if_the_admission_gate_is
     supervised(lab.person, 1, enforce="true")
     lab.person.admission.bound = live
     text = lab.cli("stop").stdout
-    assert (SUBMIT in text, PAUSED_ANNOTATION in text) == (live, not live)
+    assert (SUBMIT in text) == live
+    assert (PAUSED_ANNOTATION in text) == (not live)
 
 
 @pytest.mark.thorough

@@ -65,14 +65,17 @@ def test_export_is_the_only_command_that_imports_a_hooks_python_file(
         "rehearse healthy",
     ):
         result = run(*command.split())
-        assert (result.exit_code, marker.exists()) == (0, False), f"{command}: {result.output}"
-    assert (run("export", "--check").exit_code, marker.exists()) == (0, True)
+        assert result.exit_code == 0, f"{command}: {result.output}"
+        assert not marker.exists(), f"{command}: {result.output}"
+    assert run("export", "--check").exit_code == 0
+    assert marker.exists()
 
 
 def test_export_writes_nothing_if_a_hooks_python_file_fails_to_import(run: Run, folder: Path) -> None:
     written(folder, HOOKS, "import absent")
     result = run("export")
-    assert (result.exit_code, (folder / "overlay").exists()) == (2, False)
+    assert result.exit_code == 2
+    assert not (folder / "overlay").exists()
     assert "beforeMachine hook mine (mine.py:hook): importing" in result.stderr
 
 
@@ -108,4 +111,5 @@ def test_doctor_fails_if_referenced_template_uses_orchestrator_service_account(r
         ops({"name": "drain", "steps": steps}, {"name": "inner", "serviceAccountName": "capi-rollout-runner"})
     )
     result = run("doctor")
-    assert (result.exit_code, "runs as capi-rollout-runner" in result.stdout) == (3, True), result.stdout
+    assert result.exit_code == 3, result.stdout
+    assert "runs as capi-rollout-runner" in result.stdout, result.stdout

@@ -46,7 +46,9 @@ def ended_with(lab: Enforced, code: Exit, message: str, step: str = "workers") -
 def test_refused_talos_configuration_is_cited_instead_of_advising_a_new_run(typo: Enforced) -> None:
     text = typo.cli("explain").stdout
     assert text.startswith("The last run was refused: the Talos configuration is invalid.\n")
-    assert ("talosVersion is not a version" in text, " submit --" in text, "goes next" in text) == (True, False, False)
+    assert "talosVersion is not a version" in text
+    assert " submit --" not in text
+    assert "goes next" not in text
     assert [each["level"] for each in typo.document("status")["insights"] if each["rule"] == "talos-config"] == [
         "warning"
     ]
@@ -61,7 +63,8 @@ def test_refusal_is_no_longer_cited_once_it_was_corrected_waived_or_disabled(typ
         apply(typo, **(TALOSCTL | {"waive": "talos-config/homelab-cp"} if fix == "waiver" else {}))
     typo.person.advance(60)
     text = typo.cli("explain").stdout
-    assert ("talos-config" in text, "capi-rollout submit --cluster homelab --watch" in text) == (False, True)
+    assert "talos-config" not in text
+    assert "capi-rollout submit --cluster homelab --watch" in text
 
 
 def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_repeat_it(
@@ -71,11 +74,14 @@ def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_r
     faults.pause(lab.person, "Cluster", "homelab")
     finish(lab.person, tmp_path, enforce="true")
     text = lab.cli("explain").stdout
-    assert (f"Run {RUN} was refused" in text, "[paused]" in text, " submit --" in text) == (True, True, False)
+    assert f"Run {RUN} was refused" in text
+    assert "[paused]" in text
+    assert " submit --" not in text
     faults.resume(lab.person, "Cluster", "homelab")
     lab.person.advance(60)
     text = lab.cli("explain").stdout
-    assert (RUN in text, " submit --" in text) == (False, True)
+    assert RUN not in text
+    assert " submit --" in text
 
 
 @pytest.mark.parametrize(
@@ -100,7 +106,9 @@ def test_every_kind_of_failure_is_cited_until_a_spec_changes(
     lab.commit(FIRST)
     ended_with(lab, code, message)
     cause, text = message.split(";")[0].split(",")[0], lab.cli("explain").stdout
-    assert (cause in text, f"\n      {command}" in text, "kubectl delete" in text) == (True, True, False)
+    assert cause in text
+    assert f"\n      {command}" in text
+    assert "kubectl delete" not in text
     assert any(cause in each["what"] for each in lab.document("plan")["insights"])
     lab.person.change(FIRST, config="3")
     assert cause not in lab.cli("explain").stdout
@@ -136,4 +144,5 @@ def test_failure_is_cited_from_the_lease_after_argo_has_deleted_the_workflow(lab
     lab.person.drop_workflow(RUN)
     assert not lab.person.list(WORKFLOW, "argo", "", dict)
     text = lab.cli("explain").stdout
-    assert ("no progress for 20m" in text, "argo logs" in text) == (True, False)
+    assert "no progress for 20m" in text
+    assert "argo logs" not in text

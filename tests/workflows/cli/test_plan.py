@@ -66,7 +66,8 @@ def test_plan_predicts_that_the_run_will_refuse_a_commit_that_sets_max_surge_to_
     text = (edited / "lab/all.yaml").read_text()
     written(edited, {"lab/all.yaml": text.replace('maxSurge: "0%"', "maxSurge: 1")})
     result = on("--git", "HEAD", "--context", "mgmt")
-    assert (result.exit_code, "will refuse" in result.stdout) == (3, True), result.stderr
+    assert result.exit_code == 3, result.stderr
+    assert "will refuse" in result.stdout, result.stderr
     assert "anyway" not in result.stdout
 
 
@@ -100,11 +101,13 @@ def test_plan_command_exits_2_if_the_git_range_names_an_unknown_commit(
     on: Type, edited: Path, commits: str, code: int, said: str
 ) -> None:
     result = on(f"--git={commits}")
-    assert (result.exit_code, said in result.stderr) == (code, True), result.stderr
+    assert result.exit_code == code, result.stderr
+    assert said in result.stderr, result.stderr
     assert code or "HEAD..: no machine is replaced" in result.stdout
 
 
 def test_plan_from_git_exits_2_with_a_hint_if_the_repository_has_no_machine_pools(on: Type, folder: Path) -> None:
     committed(folder)
     result = on("--git", "HEAD")
-    assert (result.exit_code, "Next: cd to the root of your GitOps repository" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "Next: cd to the root of your GitOps repository" in result.stderr

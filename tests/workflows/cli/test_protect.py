@@ -109,7 +109,8 @@ def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
     assert problems(doctor, "protect")[1] == []
     CASES[seen](cluster)
     code, (row,) = problems(doctor, "protect")
-    assert (code, seen in row) == (3, True), row
+    assert code == 3, row
+    assert seen in row, row
 
 
 @pytest.mark.thorough
@@ -120,7 +121,8 @@ def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
     assert len(problems(doctor, "protect")[1]) == 1, "the RolloutPermit still has the label"
     del cluster.the("RolloutPermit", "")["metadata"]["labels"]["capi-rollout/protect"]
     (row,) = (each for each in json.loads(doctor("-o", "json").stdout)["checks"] if each["check"] == "protect")
-    assert (row["result"], "protect: true would reject that" in row["seen"]) == ("good", True)
+    assert row["result"] == "good"
+    assert "protect: true would reject that" in row["seen"]
 
 
 @pytest.mark.thorough

@@ -49,7 +49,8 @@ def test_status_and_explain_show_check_results_from_the_active_run(lab: Enforced
     assert replacements(lab) == [(f"{FIRST}-1", "check storage (failing)")]
     for verb in ("status", "explain"):
         text = " ".join(lab.cli(verb).stdout.split())
-        assert ("check storage (failing)" in text, "not been evaluated" in text) == (True, False)
+        assert "check storage (failing)" in text
+        assert "not been evaluated" not in text
     assert [(each["level"], each["commands"]) for each in insights(lab, "check")] == [("info", [])]
     assert not any("not been evaluated" in each["what"] for each in insights(lab, "check", "plan"))
 
@@ -58,7 +59,8 @@ def test_status_shows_replacement_waiting_only_for_soak_time_once_its_health_che
     lab.commit(FIRST)
     supervise(lab, 30, lambda: True, canary='{"": {"soak": "2h"}}')
     ((_, waiting_for),) = replacements(lab)
-    assert ("soak time" in waiting_for, "check" in waiting_for) == (True, False)
+    assert "soak time" in waiting_for
+    assert "check" not in waiting_for
 
 
 def test_unfinished_replacement_blocks_the_next_machine_even_when_no_run_is_active(lab: Enforced) -> None:
@@ -83,7 +85,9 @@ def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_fini
     assert lab.document("plan")["decision"] != "converged"
     (insight,) = insights(lab, "replacement")
     submit, close = insight["commands"]
-    assert (insight["level"], " submit " in submit, close in lab.cli("explain").stdout) == ("warning", True, True)
+    assert insight["level"] == "warning"
+    assert " submit " in submit
+    assert close in lab.cli("explain").stdout
     configure(folder, "homelab")
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "held")]
 

@@ -34,7 +34,8 @@ def test_explain_starts_with_missing_copies_and_keeps_the_rest(lab: Enforced, wo
     before = lab.document("explain")
     world.wipe("w2")
     after = lab.document("explain")
-    assert (FEWER in before["headline"], after["headline"].startswith(FEWER)) == (False, True)
+    assert FEWER not in before["headline"]
+    assert after["headline"].startswith(FEWER)
     assert "2 of 3 instances" in after["headline"]
     assert any("pg-2" in each for each in after["details"])
     assert before["headline"].rstrip(".") in [each.rstrip(".") for each in after["details"]]

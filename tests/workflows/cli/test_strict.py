@@ -113,7 +113,8 @@ def test_argo_cd_health_message_reports_a_held_scale_down(
     pool["metadata"] |= {"namespace": "default", "ownerReferences": [{"kind": "Cluster", "name": "homelab"}]}
     pool["status"] = {"replicas": pool["spec"]["replicas"] + surplus}
     status, message = health(lua, pool)
-    assert (status, "submit --scope workers --cluster homelab" in message) == ("Healthy", held)
+    assert status == "Healthy"
+    assert ("submit --scope workers --cluster homelab" in message) == held
 
 
 @pytest.mark.thorough
@@ -132,7 +133,9 @@ def test_plan_of_a_commit_predicts_what_strict_holds_and_rejects(
     permit = gate(protect="strict", hooks=Hooks.model_validate({"afterMachine": HOOK}), **TWO)
     found = of_files(commit(tmp_path, after + permit, CLUSTER + permit))
     (insight,) = (each for each in found.insights if each.rule == "protect")
-    assert (found.exit, what in insight.what, command in insight.commands[0]) == (code, True, True)
+    assert found.exit == code
+    assert what in insight.what
+    assert command in insight.commands[0]
 
 
 def scale_down(lab: Enforced) -> list[str]:

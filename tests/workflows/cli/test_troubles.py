@@ -98,7 +98,8 @@ def test_stdout_on_a_full_disk_prints_an_error_and_exits_with_code_1(ended: Run,
 @pytest.mark.parametrize("line", SPEAKS)
 def test_closed_stdout_pipe_exits_with_code_141_without_an_error(ended: Run, closed_pipe: IO[str], line: str) -> None:
     code, said = ended(line, closed_pipe)
-    assert (code, "error" in said) == (141, False)
+    assert code == 141
+    assert "error" not in said
 
 
 @pytest.mark.thorough
@@ -154,21 +155,25 @@ TEMPLATE = "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml
 def test_export_fails_if_its_output_directory_is_a_file(ended: Run, folder: Path) -> None:
     (folder / "overlay").write_text("")
     code, said = ended("export")
-    assert (code, "error: overlay: seen a file, expected a folder. Nothing was written." in said) == (3, True)
+    assert code == 3
+    assert "error: overlay: seen a file, expected a folder. Nothing was written." in said
 
 
 @pytest.mark.thorough
 def test_export_fails_if_an_output_file_is_a_directory(ended: Run, folder: Path) -> None:
     (folder / TEMPLATE).mkdir(parents=True)
     code, said = ended("export")
-    assert (code, f"error: {TEMPLATE}: cannot be read (Is a directory). Nothing was written." in said) == (3, True)
+    assert code == 3
+    assert f"error: {TEMPLATE}: cannot be read (Is a directory). Nothing was written." in said
 
 
 @pytest.mark.thorough
 def test_export_into_an_unwritable_directory_fails(ended: Run, folder: Path) -> None:
     (folder / "overlay").symlink_to("/proc")  # unwritable even for root
     code, said = ended("export")
-    assert (code, "cannot be written" in said, "Next: ls -ld overlay;" in said) == (3, True, True)
+    assert code == 3
+    assert "cannot be written" in said
+    assert "Next: ls -ld overlay;" in said
 
 
 @pytest.mark.thorough
@@ -178,7 +183,8 @@ def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: 
     for path in ("/apis/cluster.x-k8s.io", "/apis/argoproj.io"):
         api.replies["GET", path] = refused
     code, said = ended(line)
-    assert (code, "Unauthorized (credentials refused or expired)" in said) == (77, True)
+    assert code == 77
+    assert "Unauthorized (credentials refused or expired)" in said
     assert "Next: kubectl --context mgmt auth whoami" in said
 
 
@@ -188,4 +194,6 @@ def test_submit_reports_http_401_as_refused_or_expired_credentials_and_not_as_an
 ) -> None:
     api.replies["POST", WORKFLOWS] = status(401, "Unauthorized")
     code, said = ended("submit")
-    assert (code, "credentials refused or expired" in said, "can-i" in said) == (77, True, False)
+    assert code == 77
+    assert "credentials refused or expired" in said
+    assert "can-i" not in said

@@ -84,7 +84,8 @@ def test_kubeconfigs_of_a_cluster_that_is_gone_can_be_removed(world: World) -> N
     world.connect()
     world.workload.close()
     code, error = world.refused("--undo")
-    assert (code, error.endswith("If the cluster is gone, add --store-only")) == (Exit.UNREACHABLE, True)
+    assert code == Exit.UNREACHABLE
+    assert error.endswith("If the cluster is gone, add --store-only")
     world.connect("--undo", "--store-only")
     assert keys(world) == {}
 
@@ -109,7 +110,8 @@ def test_secret_that_a_controller_owns_is_changed_only_if_agreed(world: World) -
 def test_objects_that_connect_did_not_create_are_left_alone_even_with_yes(world: World) -> None:
     world.workload.put(item("v1", "ServiceAccount", "kube-system/capi-rollout-reader"))
     code, error = world.refused("--yes")
-    assert (code, "did not create ServiceAccount kube-system/capi-rollout-reader" in error) == (Exit.REFUSED, True)
+    assert code == Exit.REFUSED
+    assert "did not create ServiceAccount kube-system/capi-rollout-reader" in error
 
 
 def test_right_that_amounts_to_admin_is_asked_for_once(world: World) -> None:
@@ -117,7 +119,8 @@ def test_right_that_amounts_to_admin_is_asked_for_once(world: World) -> None:
     world.connect()
     world.configure(hooks=hooks(SCALE, EXEC))
     code, error = world.refused()
-    assert (code, error.endswith("rerun with --yes")) == (Exit.USAGE, True)
+    assert code == Exit.USAGE
+    assert error.endswith("rerun with --yes")
     assert f"{HOOK} may create pods/exec in shop. That amounts to admin" in world.connect("--yes").stderr
     assert "amounts to admin" not in world.connect().stderr
 
@@ -135,7 +138,8 @@ def test_on_a_terminal_the_question_defaults_to_no(
 def test_printed_objects_serve_for_store_only_and_outlast_undo(world: World) -> None:
     world.configure(hooks=hooks(EXEC))
     printed = world.connect("--print")
-    assert (world.management.connections, "amounts to admin" in printed.stderr) == ([], True)
+    assert world.management.connections == []
+    assert "amounts to admin" in printed.stderr
     assert "apply what the same command prints" in world.refused("--store-only")[1]
     *most, last = yaml.safe_load_all(printed.stdout)
     world.workload.put(*most)
@@ -156,7 +160,8 @@ def test_access_to_another_cluster_is_refused(world: World, changed: dict[str, o
         (world.folder / "other").write_bytes(other.kubeconfig())
         for undo in ((), ("--undo",)):
             code, error = world.refused("--workload-kubeconfig", "other", *undo)
-            assert (code, f"{other.url} is not cluster default/homelab" in error) == (Exit.REFUSED, True)
+            assert code == Exit.REFUSED
+            assert f"{other.url} is not cluster default/homelab" in error
         assert other.writes == []
 
 
@@ -194,7 +199,8 @@ def test_self_managed_cluster_needs_no_other_access(world: World) -> None:
 def test_missing_namespace_is_named_before_anything_is_written(world: World, keys: dict, where: str) -> None:
     world.configure(**keys)
     code, error = world.refused()
-    assert (code, f"Namespace new does not exist in {where}" in error) == (Exit.REFUSED, True)
+    assert code == Exit.REFUSED
+    assert f"Namespace new does not exist in {where}" in error
 
 
 def test_address_that_only_pods_reach_is_stored_with_a_warning_and_is_remembered(world: World) -> None:
@@ -234,20 +240,23 @@ def test_reader_that_a_further_binding_makes_powerful_is_not_stored(world: World
     binding = {"roleRef": {"kind": "ClusterRole", "name": "more"}, "subjects": [{"name": "capi-rollout-reader"}]}
     world.workload.put(item(f"{RBAC}/v1", "ClusterRole", "more", rules=rules))
     world.workload.put(item(f"{RBAC}/v1", "ClusterRoleBinding", "more", **binding))
-    assert ("is not read-only" in world.run("connect").stderr, keys(world)) == (True, {})
+    assert "is not read-only" in world.run("connect").stderr
+    assert keys(world) == {}
 
 
 def test_token_that_is_never_issued_names_the_controller_manager(world: World) -> None:
     world.workload.issues_tokens = False
     result = world.run("connect")
-    assert (result.exit_code, "kube-controller-manager" in result.stderr) == (Exit.TIMED_OUT, True)
+    assert result.exit_code == Exit.TIMED_OUT
+    assert "kube-controller-manager" in result.stderr
 
 
 @pytest.mark.parametrize("code", [403, 422, 500])
 def test_refusal_that_quotes_the_secret_is_not_shown_and_a_repeat_finishes(world: World, code: int) -> None:
     world.management.refusals["POST", "secrets"] = code
     said = world.run("connect").stderr
-    assert (f"cannot create Secret argo/{KUBECONFIGS}: HTTP {code}. Next:" in said, "denied" in said) == (True, False)
+    assert f"cannot create Secret argo/{KUBECONFIGS}: HTTP {code}. Next:" in said
+    assert "denied" not in said
     world.management.refusals.clear()
     assert len(json.loads(world.connect("-o", "json").stdout)["changes"]) == 1
 

@@ -86,7 +86,8 @@ def test_leftover_crd_and_external_ceph_are_not_proposed(world: World) -> None:
 def test_local_volumes_are_named_with_the_key_that_protects_them(world: World) -> None:
     world.workload.put(*local("files"))
     (note,) = notes(world)
-    assert ("shop/files" in note, note.endswith("set preconditions.localVolumes: true")) == (True, True)
+    assert "shop/files" in note
+    assert note.endswith("set preconditions.localVolumes: true")
     world.configure(preconditions={"localVolumes": True})
     assert "shop/files. Runs hold their machines" in notes(world)[0]
 
@@ -95,7 +96,8 @@ def test_what_could_not_be_read_is_said_and_hides_nothing_else(world: World) -> 
     world.workload.put(CEPH, LONGHORN)
     world.workload.refusals["GET", "cephclusters"] = 403
     longhorn, unread = notes(world)
-    assert (longhorn.startswith("longhorn is in use"), "could not be detected: list cephclusters" in unread) == (1, 1)
+    assert longhorn.startswith("longhorn is in use") == 1
+    assert ("could not be detected: list cephclusters" in unread) == 1
 
 
 @pytest.fixture
@@ -110,9 +112,12 @@ def init(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
 def test_init_writes_entries_that_load_only_once_the_user_has_chosen_the_disks(init: World) -> None:
     init.workload.put(CEPH, LONGHORN, *POSTGRES, *local("files"))
     said, file = init.run("init").stderr, init.folder / "rollout.yaml"
-    assert ("rook is in use" in said, "shop/files" in said, init.writes) == (True, True, [])
+    assert "rook is in use" in said
+    assert "shop/files" in said
+    assert init.writes == []
     assert "Next: capi-rollout connect --site rollout.yaml --cluster default/homelab && " in said
-    assert (load(file).preconditions.local_volumes, load(file).clusters[0].storage) == (True, ())
+    assert load(file).preconditions.local_volumes is True
+    assert load(file).clusters[0].storage == ()
     file.write_text(re.sub(r"# (storage:|  - \{kind)", r"\1", file.read_text()))
     with pytest.raises(SiteError, match="disks"):
         load(file)
@@ -124,5 +129,6 @@ def test_init_writes_entries_that_load_only_once_the_user_has_chosen_the_disks(i
 def test_init_works_if_the_workload_cluster_cannot_be_reached(init: World) -> None:
     init.workload.close()
     result = init.run("init")
-    assert (result.exit_code, "`connect` will look for its storage" in result.stderr) == (0, True)
+    assert result.exit_code == 0
+    assert "`connect` will look for its storage" in result.stderr
     assert load(init.folder / "rollout.yaml").preconditions.local_volumes

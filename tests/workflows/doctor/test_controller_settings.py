@@ -78,7 +78,8 @@ def test_doctor_fails_if_no_argo_controller_matches_the_namespace_and_instance_i
 ) -> None:
     configure(cluster, config, **container)
     ((found, seen),) = check(run, cluster, folder, "argo-workflows")
-    assert (found, named in seen) == (result, True), seen
+    assert found == result, seen
+    assert named in seen, seen
 
 
 @pytest.mark.thorough
@@ -175,7 +176,8 @@ def test_doctor_reports_argo_controller_settings_that_the_workflow_template_cann
 ) -> None:
     configure(cluster, config)
     ((found, seen),) = check(run, cluster, folder, "argo-defaults")
-    assert (found, named in seen) == (result, True), seen
+    assert found == result, seen
+    assert named in seen, seen
 
 
 @pytest.mark.thorough
@@ -243,7 +245,8 @@ def test_doctor_warns_about_an_argo_minor_release_newer_than_the_tested_ones(
     version = dotted((newest[0], newest[1] + minor, newest[2] + patch))
     configure(cluster, {}, image=f"x/workflow-controller:v{version}")
     ((found, seen),) = check(run, cluster, folder, "argo-workflows")
-    assert (found, version in seen) == (result, True), seen
+    assert found == result, seen
+    assert version in seen, seen
 
 
 def test_manual_requires_the_argo_releases_that_doctor_does() -> None:

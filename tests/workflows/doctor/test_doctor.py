@@ -299,7 +299,8 @@ def test_doctor_validates_role_and_expiry_of_talos_credential(
     cluster.objects.append(secret | {"data": {"default.homelab": base64.b64encode(file.encode()).decode()}})
     checks = json.loads(doctor("-o", "json").stdout)["checks"]
     (row,) = [each for each in checks if each["check"] == "credentials"]
-    assert (row["result"], seen in row["seen"]) == (result, True), row
+    assert row["result"] == result, row
+    assert seen in row["seen"], row
 
 
 @pytest.mark.thorough

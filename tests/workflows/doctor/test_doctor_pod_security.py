@@ -57,7 +57,8 @@ def test_executor_setting_is_judged_by_the_labels_of_the_namespace(
     set_label(cluster, label)
     configure(cluster, config)
     ((found, seen),) = check(run, cluster, folder, "pod-security")
-    assert (found, named in seen) == (result, True), seen
+    assert found == result, seen
+    assert named in seen, seen
 
 
 @pytest.mark.parametrize(

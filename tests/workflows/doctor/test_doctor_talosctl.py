@@ -29,4 +29,5 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
         all=lambda *_: [{"spec": {"template": {"spec": {"containers": [container]}}}}],
     )
     _, row = providers.talos(facts)
-    assert (row.mark, next_step in row.next) == (mark, True)
+    assert row.mark == mark
+    assert next_step in row.next

@@ -190,7 +190,8 @@ def test_talosctl_rejects_invalid_patches_that_built_in_checks_miss(patch: str, 
 @pytest.mark.usefixtures("real")
 def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos_version(tmp_path: Path) -> None:
     (warning,), validation, _ = checked(site_with(tmp_path, ["machine: {install: {fresh: a}}"], "v1.99"))
-    assert ("fresh" in warning, validation) == (True, "")
+    assert "fresh" in warning
+    assert validation == ""
     assert refused(site_with(tmp_path, ["machine: {install: {wipe: 3}}"], "v1.99")) == [0]
 
 
@@ -198,7 +199,8 @@ def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos
 @pytest.mark.usefixtures("real")
 def test_talosctl_accepts_example_patches_combined_with_server_class_patches(site: Site, repository: Path) -> None:
     warnings, validation, _ = checked(site)
-    assert (warnings, "validated with talosctl" in validation) == ([], True)
+    assert warnings == []
+    assert "validated with talosctl" in validation
     (cluster,) = site.clusters
     classes = yaml.safe_load_all((repository / "overlay/management/homelab/server-classes.yaml").read_text())
     pools = (("controlplane", cluster.control_plane), ("worker", cluster.workers[0]))

@@ -145,7 +145,8 @@ def test_byte_order_mark_in_patch_file_is_reported_only_on_the_first_export(tmp_
     restored(tmp_path, "bom")
     shutil.rmtree(tmp_path / "overlay")
     code, message = run(tmp_path)
-    assert (code, "keepBom" in message) == (0, True)
+    assert code == 0
+    assert "keepBom" in message
     assert "keepBom" not in run(tmp_path)[1]
 
 

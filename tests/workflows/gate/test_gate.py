@@ -28,7 +28,9 @@ def test_gate_open_lets_only_the_named_machine_be_removed_even_if_the_cluster_is
     lab.commit(CP, FIRST, SECOND)
     before = {each: lab.outdated(each) for each in (CP, FIRST, SECOND)}
     done = open_gate(lab, "--machine", before[pool].pop(0))
-    assert (done.exit_code, "[hold]" in done.stderr, f"{pool} capi-rollout/nudge=" in done.stdout) == (0, True, True)
+    assert done.exit_code == 0
+    assert "[hold]" in done.stderr
+    assert f"{pool} capi-rollout/nudge=" in done.stdout
     (entry,) = permit_edits.status(lab.person)["overrides"].values()
     assert (entry["by"], entry["reason"]) == (whoami(), "repair")
     lab.person.advance(HOURS)
@@ -74,7 +76,9 @@ def test_override_that_risks_etcd_quorum_requires_confirmation(lab: Enforced, ot
     lab.person.advance(60)
     before = permit_edits.status(lab.person)
     asked = open_gate(lab, "--machine", first)
-    assert (asked.exit_code, "[quorum]" in asked.stdout, permit_edits.status(lab.person)) == (2, True, before)
+    assert asked.exit_code == 2
+    assert "[quorum]" in asked.stdout
+    assert permit_edits.status(lab.person) == before
     assert "[budget]" in open_gate(lab, "--machine", first, "--yes").stderr
     assert f"Machine/{first}" in permit_edits.status(lab.person)["overrides"]
 
@@ -162,4 +166,5 @@ def test_gate_commands_report_missing_binding_or_rollout_permit(lab: Enforced) -
     assert "[gate]" in lab.cli("gate", "close").stderr
     permit_edits.delete(lab.person)
     done = open_gate(lab, "--pool", FIRST)
-    assert (done.exit_code, "label namespace default capi-rollout/gate=disabled" in done.stderr) == (3, True)
+    assert done.exit_code == 3
+    assert "label namespace default capi-rollout/gate=disabled" in done.stderr

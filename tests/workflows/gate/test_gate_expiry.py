@@ -18,7 +18,8 @@ def test_pool_override_ends_by_itself(lab: Enforced) -> None:
     done = open_gate(lab, "--pool", FIRST, "--for", "3h")
     (shown,) = lab.document("status")["gate"]["overrides"]
     until = datetime.fromisoformat(shown["expiresAt"])
-    assert (until - datetime.fromisoformat(shown["at"]), "warning" in done.stderr) == (timedelta(hours=3), False)
+    assert until - datetime.fromisoformat(shown["at"]) == timedelta(hours=3)
+    assert "warning" not in done.stderr
     assert f"until {until:%F %T} UTC" in done.stdout
     lab.commit(FIRST)
     lab.person.advance(HOURS)
@@ -44,7 +45,9 @@ def test_machine_override_that_expires_during_the_back_off_removes_nothing(lab: 
     lab.commit(FIRST)
     done = open_gate(lab, "--machine", lab.outdated(FIRST)[0], "--for", "1s")
     lab.person.advance(HOURS)
-    assert (done.exit_code, "[back-off]" in done.stderr, len(lab.outdated(FIRST))) == (0, True, 3)
+    assert done.exit_code == 0
+    assert "[back-off]" in done.stderr
+    assert len(lab.outdated(FIRST)) == 3
 
 
 def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> None:
@@ -60,7 +63,9 @@ def test_opening_again_without_a_duration_removes_the_expiry(lab: Enforced) -> N
 def test_expiry_that_would_not_be_enforced_is_refused(lab: Enforced, policy: str, pool: str, why: str) -> None:
     setattr(lab.person.admission, policy, not getattr(lab.person.admission, policy))
     done = open_gate(lab, "--pool", pool, "--for", "1h", "--yes")
-    assert (done.exit_code, why in done.stderr, permit_edits.status(lab.person)) == (3, True, {})
+    assert done.exit_code == 3
+    assert why in done.stderr
+    assert permit_edits.status(lab.person) == {}
 
 
 def test_workers_override_can_expire_although_the_control_plane_is_held_at_its_delete(lab: Enforced) -> None:
@@ -71,7 +76,9 @@ def test_workers_override_can_expire_although_the_control_plane_is_held_at_its_d
 @pytest.mark.parametrize("duration", ["", "0s", "30", "1d", "-5m"])
 def test_invalid_duration_is_a_usage_error(lab: Enforced, duration: str) -> None:
     done = open_gate(lab, "--pool", FIRST, f"--for={duration}")
-    assert (done.exit_code, "--for" in done.stderr, permit_edits.status(lab.person)) == (2, True, {})
+    assert done.exit_code == 2
+    assert "--for" in done.stderr
+    assert permit_edits.status(lab.person) == {}
 
 
 @pytest.mark.parametrize(
@@ -91,4 +98,6 @@ def test_pool_override_can_expire_only_if_the_protection_policy_ignores_it(
     lab.person.touch(permit)
     lab.person.admission.store(permit.version, {})
     done = open_gate(lab, "--pool", FIRST, "--for", "1h")
-    assert (done.exit_code, text in done.output, "can also be deleted" in done.output) == (code, True, False)
+    assert done.exit_code == code
+    assert text in done.output
+    assert "can also be deleted" not in done.output

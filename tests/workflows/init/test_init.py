@@ -47,13 +47,15 @@ def test_init_generates_config_from_live_cluster_using_only_reads(
 ) -> None:
     cluster.the("EventBus", "default")["metadata"]["name"] = "rollouts"
     result = init()
-    assert (result.exit_code, "rollout.yaml: homelab. Next:" in result.stderr) == (0, True), result.output
+    assert result.exit_code == 0, result.output
+    assert "rollout.yaml: homelab. Next:" in result.stderr, result.output
     site = load(folder / "rollout.yaml")
     (homelab,) = site.clusters
     assert (homelab.namespace, homelab.name, homelab.overlay) == ("default", "homelab", None)
     (machines,) = homelab.infrastructure
     assert (machines.version, machines.machines) == ("v1alpha3", "MetalMachine")
-    assert (site.events.enabled, site.events.event_bus.name) == (True, "rollouts")
+    assert site.events.enabled is True
+    assert site.events.event_bus.name == "rollouts"
     assert all(request.startswith("GET ") for request in cluster.seen)
     assert run("export").exit_code == 0
 
@@ -83,10 +85,12 @@ def test_init_works_offline_from_flags(run: Run, folder: Path) -> None:
 def test_init_never_overwrites_config_or_writes_an_invalid_one(run: Run, folder: Path) -> None:
     before = (folder / "rollout.yaml").read_text()
     result = run(*FLAGS)
-    assert (result.exit_code, "rollout.yaml already exists" in result.stderr) == (Exit.REFUSED, True)
+    assert result.exit_code == Exit.REFUSED
+    assert "rollout.yaml already exists" in result.stderr
     assert (folder / "rollout.yaml").read_text() == before
     result = run("init", "--cluster", "Lab", "--machines", "v1beta2/DevMachine", "--site", "new.yaml")
-    assert (result.exit_code, "clusters[0].name" in result.stderr) == (Exit.USAGE, True)
+    assert result.exit_code == Exit.USAGE
+    assert "clusters[0].name" in result.stderr
     assert not (folder / "new.yaml").exists()
     assert run("init", "--machines", "DevMachine").exit_code == Exit.USAGE
 
@@ -300,4 +304,5 @@ def test_init_writes_no_config_file_if_the_user_may_not_create_the_crd(
 def test_init_lets_runs_apply_the_rules_for_templates_and_images(run: Run, folder: Path, provider: str) -> None:
     assert run(*FLAGS, "--site", "new.yaml", "--provider", provider).exit_code == 0
     enabled = load(folder / "new.yaml").preconditions
-    assert (enabled.references, enabled.images) == (True, True)
+    assert enabled.references is True
+    assert enabled.images is True

@@ -91,7 +91,9 @@ def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_inst
     offline(run, folder, configured)
     done = run("doctor", "-o", "json")
     (row,) = (each for each in json.loads(done.stdout)["checks"] if each["check"] == "clusters")
-    assert (done.exit_code, row["result"], "talos-community" in row["next"]) == (Exit.REFUSED, "bad", True)
+    assert done.exit_code == Exit.REFUSED
+    assert row["result"] == "bad"
+    assert "talos-community" in row["next"]
 
 
 @pytest.mark.parametrize(("account", "written"), [("default", None), ("own", "cacppt-system/own")])

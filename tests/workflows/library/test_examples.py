@@ -87,7 +87,8 @@ def test_argo_lint_accepts_example_output(
     file.write_text(request.getfixturevalue(example))
     lint = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(file)]
     done = subprocess.run(lint, capture_output=True, text=True)
-    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "no linting errors found" in done.stdout, done.stdout + done.stderr
 
 
 @pytest.mark.thorough

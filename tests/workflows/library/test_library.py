@@ -110,4 +110,5 @@ def test_config_file_path_is_accepted_in_place_of_a_site_object(site: Site) -> N
 def test_library_errors_name_python_arguments_not_cli_flags(site: Site, arguments: dict, named: str) -> None:
     with pytest.raises(workflows.RunError, match=named) as caught:
         workflows.submit(**{"site": site} | arguments)
-    assert (caught.value.exit_code, "--" in str(caught.value)) == (2, False)
+    assert caught.value.exit_code == 2
+    assert "--" not in str(caught.value)

@@ -260,4 +260,5 @@ def test_argo_lint_accepts_workflows_with_rollout_steps(build: Any, repository: 
     Path("own.yaml").write_text(built.to_yaml())
     lint = [tool("argo"), "lint", "--offline", "--strict", "--no-color", "own.yaml"]
     done = subprocess.run(lint, capture_output=True, text=True)
-    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "no linting errors found" in done.stdout, done.stdout + done.stderr

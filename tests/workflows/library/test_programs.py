@@ -48,7 +48,9 @@ def test_cli_export_refuses_to_drop_the_hooks_of_a_program(added: str, in_the_fi
     export(Site.load(written(Path.cwd(), in_the_file)).with_hooks(**ADDED[added]), ".")
     before = files()
     done = run("export")
-    assert (done.exit_code, "program" in done.stderr, files()) == (3, True, before)
+    assert done.exit_code == 3
+    assert "program" in done.stderr
+    assert files() == before
     assert run("export", "--check").exit_code != 0
     for flags in (["--image"], ["--only", "homelab-workers"]):
         run("export", *flags)
@@ -60,7 +62,8 @@ def test_cli_export_keeps_a_programs_use_of_a_hook_that_the_file_has_for_another
     site = Site.load(written(Path.cwd(), pool={BEFORE: [NOTIFY]}))
     export(site.with_hooks(before_machine=[Hook(**NOTIFY)], cluster="homelab", pool="control-plane"), ".")
     before = files()
-    assert (run("export").exit_code, files() == before) == (3, True)
+    assert run("export").exit_code == 3
+    assert files() == before
 
 
 @pytest.mark.thorough

@@ -33,7 +33,9 @@ def test_hook_gets_only_the_values_of_its_phase(tmp_path: Path) -> None:
     path = written(tmp_path, {"afterRollout": [MINE | {"with": {"url": "a"}}]}, ECHO)
     done = run_hook(path, "afterRollout", "mine", {"outcome": "failed", "url": "b"})
     values = json.loads(done.result)
-    assert (bool(done), done.log, values.keys()) == (True, "noise\n", {*VALUES, "url"})
+    assert done
+    assert done.log == "noise\n"
+    assert values.keys() == {*VALUES, "url"}
     assert {name for name in VALUES if values[name]} == {"cluster", "namespace", "run", "outcome"}
     assert (values["outcome"], values["url"]) == ("failed", "b")
 
@@ -49,7 +51,8 @@ def test_hook_that_opts_in_to_drills_gets_dry_run(given: dict[str, str], tmp_pat
 def test_hook_cannot_import_what_its_pod_would_lack(module: str, tmp_path: Path) -> None:
     code = "@script()\ndef hook(node):\n    import kubernetes, requests\n    __import__(node)"
     done = run_hook(written(tmp_path, {BEFORE: [MINE]}, code), BEFORE, "mine", {"node": module})
-    assert (bool(done), done.exit_code) == (False, 1)
+    assert not done
+    assert done.exit_code == 1
     assert re.match(f"ModuleNotFoundError: .*{module}", done.log.splitlines()[-1])
 
 

@@ -36,7 +36,9 @@ def test_image_pull_back_off_in_a_hook_pod_is_shown_without_marking_the_run_as_u
     template: str, path: str, hook: str
 ) -> None:
     found = blocked(template, path)
-    assert (found.step, found.waits, found.cannot_start) == ("control-plane", f"{hook}ImagePullBackOff", False)
+    assert found.step == "control-plane"
+    assert found.waits == f"{hook}ImagePullBackOff"
+    assert found.cannot_start is False
 
 
 @pytest.mark.parametrize("template", ["preflight", "workers", "wait", "conclude", "report"])

@@ -111,7 +111,8 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
     simulation.advance(90)
     paragraph, commands = explanation(reader(simulation).poll())
     assert paragraph.startswith("Cluster API cannot reach workload cluster homelab.\n")
-    assert ("[G4]" in paragraph, "quorum" in paragraph) == (True, False)
+    assert "[G4]" in paragraph
+    assert "quorum" not in paragraph
     assert commands == ("kubectl -n default describe cluster homelab",)
 
 

@@ -39,7 +39,8 @@ def test_argo_lint_finds_no_errors_in_the_exported_workflows(
     which: str, request: pytest.FixtureRequest, lint: Lint
 ) -> None:
     done = lint(workflows(request.getfixturevalue(which)))
-    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "no linting errors found" in done.stdout, done.stdout + done.stderr
 
 
 @pytest.mark.parametrize(

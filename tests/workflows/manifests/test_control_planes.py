@@ -153,4 +153,5 @@ def test_argo_cd_health_of_a_kubeadm_control_plane_is_derived_from_its_condition
         "status": {"replicas": 3, "observedGeneration": 1, "conditions": rows},
     }
     found, message = health(script, kcp)
-    assert (found, "submit --scope all --cluster a" in message) == (status, held)
+    assert found == status
+    assert ("submit --scope all --cluster a" in message) == held

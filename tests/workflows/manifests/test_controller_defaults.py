@@ -87,7 +87,8 @@ def test_workflow_defaults_do_not_override_step_service_account_or_timeouts(
     assert spec["automountServiceAccountToken"] is True
     for step in pods:
         assert step["serviceAccountName"].startswith("capi-rollout-")
-        assert (step["automountServiceAccountToken"], step["daemon"]) == (True, False)
+        assert step["automountServiceAccountToken"] is True
+        assert step["daemon"] is False
         assert (step["timeout"], step["retryStrategy"]["backoff"]["maxDuration"]) == ("8760h", "8760h")
         assert int(step["activeDeadlineSeconds"]) >= spec["activeDeadlineSeconds"] > 30
 

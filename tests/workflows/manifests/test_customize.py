@@ -248,7 +248,10 @@ def test_refusal_names_the_step_and_leaves_an_earlier_export_as_it_is(run: Run) 
     before = files()
     configure("w.script.command = ['true']")
     done = run("export")
-    assert (done.exit_code, "workers" in done.stderr, "command" in done.stderr, files()) == (2, True, True, before)
+    assert done.exit_code == 2
+    assert "workers" in done.stderr
+    assert "command" in done.stderr
+    assert files() == before
     for build in (workflow_template, hera_workflow_template):
         with pytest.raises(SiteError, match="workers"):
             build(SITE)
@@ -314,4 +317,5 @@ def test_commands_for_pull_requests_do_not_execute_the_file(command: tuple[str, 
     export(SITE, ".")
     Path("mine.py").write_text("open('executed', 'w').close()\n" + Path("mine.py").read_text())
     done = run(*command)
-    assert (done.exit_code, Path("executed").exists()) == (0, False), done.output
+    assert done.exit_code == 0, done.output
+    assert not Path("executed").exists(), done.output

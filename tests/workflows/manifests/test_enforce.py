@@ -138,7 +138,8 @@ def test_workflow_template_description_explains_watch_or_enforce_mode_only_if_a_
 ) -> None:
     site = with_clusters(site, {"name": "a", "enforce": modes[0]}, {"name": "b", "enforce": modes[1]})
     text = template.build(site)["metadata"]["annotations"]["workflows.argoproj.io/description"]
-    assert ("permits" in text, "holds nothing back" in text) == (any(modes), not all(modes))
+    assert ("permits" in text) == any(modes)
+    assert ("holds nothing back" in text) == (not all(modes))
     assert "default/b" not in text
 
 

@@ -96,7 +96,8 @@ def test_argo_cd_health_check_rates_a_talos_control_plane_as_progressing_during_
 ) -> None:
     status, message = health(ours["TalosControlPlane"], at(moment, CONTROL_PLANES))
     expected, beginning = CONTROL_PLANE[moment]
-    assert (status, message.startswith(beginning)) == (expected, True), message
+    assert status == expected, message
+    assert message.startswith(beginning), message
 
 
 @pytest.mark.parametrize(
@@ -180,4 +181,5 @@ def test_rollout_permit_is_always_healthy_in_argo_cd_and_shows_its_status_messag
     permit: Object, expected: str, ours: dict[str, str]
 ) -> None:
     status, message = health(ours["RolloutPermit"], permit)
-    assert (status, message.startswith(expected)) == ("Healthy", True), message
+    assert status == "Healthy", message
+    assert message.startswith(expected), message

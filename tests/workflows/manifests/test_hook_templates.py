@@ -226,7 +226,8 @@ def test_template_of_each_hook_phase_calls_its_hooks_in_configured_order(tmp_pat
     found = by_name(written(tmp_path, {phase.value: [NOTIFY, DRAIN] for phase in Phase}))
     for phase in Phase:
         template = found[phase.template]
-        assert (template["inputs"], template["failFast"]) == ({"parameters": [{"name": "call"}]}, False)
+        assert template["inputs"] == {"parameters": [{"name": "call"}]}
+        assert template["failFast"] is False
         assert [step["name"] for (step,) in template["steps"]] == ["notify", "drain"]
         assert {"continueOn" in step for (step,) in template["steps"]} == {phase is Phase.AFTER_ROLLOUT}
         assert ("outputs" in template) == (phase is Phase.BEFORE_MACHINE)
@@ -278,7 +279,8 @@ def test_argo_lint_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_pa
         (tmp_path / "lint" / f"{name}.yaml").write_text(yaml.safe_dump(document))
     command = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(tmp_path / "lint")]
     done = subprocess.run(command, capture_output=True, text=True)
-    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "no linting errors found" in done.stdout, done.stdout + done.stderr
 
 
 @pytest.mark.thorough

@@ -78,12 +78,15 @@ def test_a_cluster_gets_its_own_settings_from_its_config_map() -> None:
     built, maps = template.build(site), {each["metadata"]["name"]: each for each in settings.config_maps(site)}
     last = site.clusters[-1]
     found = read_parameters(applied_values(built, last.namespace, last.name, maps.get))
-    assert (found.enforce, found.worker_order, found.notify_secret) == (True, ("web-39", "db"), "team-39")
+    assert found.enforce is True
+    assert found.worker_order == ("web-39", "db")
+    assert found.notify_secret == "team-39"
     assert (found.workers_timeout.total_seconds(), found.max_remediations) == (99 * 60, 2)
     assert "team-" not in json.dumps(built)
 
     lost = read_parameters(applied_values(built, last.namespace, last.name))
-    assert (lost.enforce, lost.max_remediations) == (False, 0)
+    assert lost.enforce is False
+    assert lost.max_remediations == 0
 
 
 def test_argo_cd_health_script_of_a_large_fleet_reads_the_cluster_name_from_the_checked_object() -> None:

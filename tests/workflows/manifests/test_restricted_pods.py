@@ -15,9 +15,11 @@ OWN = {"name": "own", "image": "example.org/tool:1", "command": ["tool"]}
 
 def assert_restricted(pod: Any, *containers: Any) -> None:
     context = pod["securityContext"]
-    assert (context["runAsNonRoot"], context["seccompProfile"]) == (True, {"type": "RuntimeDefault"})
+    assert context["runAsNonRoot"] is True
+    assert context["seccompProfile"] == {"type": "RuntimeDefault"}
     for context in (each["securityContext"] for each in containers):
-        assert (context["allowPrivilegeEscalation"], context["capabilities"]) == (False, {"drop": ["ALL"]})
+        assert context["allowPrivilegeEscalation"] is False
+        assert context["capabilities"] == {"drop": ["ALL"]}
 
 
 @pytest.mark.thorough

@@ -50,7 +50,8 @@ def test_kustomize_build_of_an_overlay_with_encrypted_secrets_fails_without_the_
 ) -> None:
     done = repository.run(kustomize, "build", str(repository.overlay))
 
-    assert (done.returncode != 0, done.stdout) == (True, "")
+    assert done.returncode != 0
+    assert done.stdout == ""
     assert "plugin" in done.stderr
 
 

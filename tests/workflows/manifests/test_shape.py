@@ -115,4 +115,5 @@ def test_argo_lint_accepts_template_with_and_without_inserted_user_steps(
     (tmp_path / "all.yaml").write_text(yaml.safe_dump_all([built, own_steps.build(configured)]))
     command = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(tmp_path / "all.yaml")]
     done = subprocess.run(command, capture_output=True, text=True)
-    assert (done.returncode, "no linting errors found" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert "no linting errors found" in done.stdout, done.stdout + done.stderr

@@ -40,7 +40,8 @@ def methods(template: Any) -> dict[str, Method]:
 def test_drill_has_no_code_of_a_hook_that_has_not_opted_in(tmp_path: Path) -> None:
     template = drill_of(site_with(tmp_path, {"afterRollout": EVERY}))
     assert methods(template) == METHODS
-    assert (OWN in json.dumps(template), "templateRef" in json.dumps(template)) == (False, False)
+    assert OWN not in json.dumps(template)
+    assert "templateRef" not in json.dumps(template)
 
 
 @pytest.mark.thorough
@@ -62,7 +63,8 @@ def test_trial_gets_only_the_values_that_its_pod_can_use(tmp_path: Path) -> None
 def test_only_a_drill_calls_a_hook_that_has_opted_in(tmp_path: Path) -> None:
     site = site_with(tmp_path, {"afterMachine": [MINE | {"drill": True}]}, tryHooks=True)
     in_drill, in_run = (by_name(each)["try-after-machine-mine"] for each in (drill_of(site), build(site)))
-    assert (OWN in json.dumps(in_drill), OWN in json.dumps(in_run)) == (True, False)
+    assert OWN in json.dumps(in_drill)
+    assert OWN not in json.dumps(in_run)
     assert in_drill["serviceAccountName"] == in_run["serviceAccountName"] == "capi-rollout-hook"
     assert not {"retryStrategy"} & {*in_drill, *in_run}  # Argo would not end a pod that is never scheduled
 
@@ -86,7 +88,8 @@ def test_drill_has_no_lock_no_label_of_a_run_and_no_credential_that_can_destroy(
     site = site_with(tmp_path, {}, storage=storage, remediation={"enabled": True})
     template, runs = drill_of(site), json.dumps(build(site))
     for word in ('"synchronization"', "capi-rollout/cluster", "capi-rollout-storage-", site.remediation.talos_secret):
-        assert (word in runs, word in json.dumps(template)) == (True, False), word
+        assert word in runs, word
+        assert word not in json.dumps(template), word
     accounts = {each.get("serviceAccountName", DRILLER) for each in template["spec"]["templates"]}
     assert accounts == {DRILLER, "capi-rollout-hook"}
     rules = [rule for _, _, rules, holders in rbac.grants(site) if DRILLER in holders for rule in rules]

@@ -204,7 +204,8 @@ CLEAR = {
 def test_change_that_may_reach_a_machine_is_unread(case: str, tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, *UNREAD[case]))
     assert found.unread
-    assert (statuses(found).keys(), "unread" in statuses(found).values()) == (UNREAD[case][1].keys(), True)
+    assert statuses(found).keys() == UNREAD[case][1].keys()
+    assert "unread" in statuses(found).values()
     assert [text for text in outputs(found) if NONE in text] == []
 
 
@@ -236,7 +237,8 @@ def test_unchanged_secret_is_no_warning_of_a_rollout(tmp_path: Path) -> None:
 
 def test_chart_of_the_repository_is_to_be_rendered_rather_than_listed(tmp_path: Path) -> None:
     notes = " ".join(compare(tmp_path, CHART, {"chart/values.yaml": "a: 1\n"}).notes)
-    assert ("--helm" in notes, "`unrelated`" in notes) == (True, False)
+    assert "--helm" in notes
+    assert "`unrelated`" not in notes
 
 
 def test_listed_path_hides_no_machine_that_is_seen_to_be_replaced(tmp_path: Path) -> None:

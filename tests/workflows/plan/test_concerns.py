@@ -99,7 +99,8 @@ def test_active_run_is_noted_but_plan_stays_feasible() -> None:
     simulation = world("healthy")
     supervised(simulation, 1)
     found = ahead(simulation)
-    assert (found.result.exit, "is active" in said(found)) == (0, True)
+    assert found.result.exit == 0
+    assert "is active" in said(found)
 
 
 def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_status_is_stale() -> None:
@@ -107,7 +108,8 @@ def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_st
     known.
     """
     found = ahead(world("too-late-nodes", 11))
-    assert (found.result.exit, "Before it is refused" in said(found)) == (3, False)
+    assert found.result.exit == 3
+    assert "Before it is refused" not in said(found)
     machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
     text = said(replace(found, now=replace(found.now, poll=poll)))

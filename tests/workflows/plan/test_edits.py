@@ -75,7 +75,9 @@ def test_machine_template_in_another_api_version_is_an_error_only_if_a_field_of_
     after = edit(before, "DevMachineTemplate", WORKER, spec)
     after = edit(after, "DevMachineTemplate", ("apiVersion",), "infrastructure.cluster.x-k8s.io/v1")
     (found,) = plan(tmp_path, before, after).objections
-    assert (found.rule, found.level, "new name" in found.what) == ("immutable", level, level is Level.ERROR)
+    assert found.rule == "immutable"
+    assert found.level == level
+    assert ("new name" in found.what) == (level is Level.ERROR)
 
 
 @pytest.mark.parametrize(
@@ -154,7 +156,9 @@ def test_migrated_template_with_unsorted_arguments_needs_sorting_and_no_new_name
     before = edit(lab("v1beta1"), "KubeadmControlPlaneTemplate", path, {"b": "", "a": ""})
     after = edit(lab(), "KubeadmControlPlaneTemplate", path, [{"name": each, "value": ""} for each in "ba"])
     ((rule, text),) = said(plan(tmp_path, before, after), Level.ERROR)
-    assert (rule, "sort them by name" in text, "new name" in text) == ("immutable", True, False)
+    assert rule == "immutable"
+    assert "sort them by name" in text
+    assert "new name" not in text
 
 
 def test_remediation_mark_in_a_template_may_replace_every_machine(tmp_path):

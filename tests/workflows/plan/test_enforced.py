@@ -86,4 +86,5 @@ def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int,
     text = GATED.replace("maxSurge: 0", f"maxSurge: {surge}")
     found = of_files(change(tmp_path, GATED, newer("cp", text=text)))
     suggested = any("capi-rollout submit" in command for each in found.insights for command in each.commands)
-    assert (found.exit == 0, suggested) == (feasible, feasible)
+    assert (found.exit == 0) == feasible
+    assert suggested == feasible

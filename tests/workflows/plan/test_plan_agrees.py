@@ -98,4 +98,5 @@ def test_healthy_rollout_succeeds_if_no_preconditions_are_configured(change, see
                 lab.change(pool, version=old)
             lab.advance(5)
         lab.run(preconditions=None, acknowledge=str("revert" in change).lower()).succeeded()
-    assert (len(lab.removed) >= 2, lab.reads) == (True, {})
+    assert len(lab.removed) >= 2
+    assert lab.reads == {}

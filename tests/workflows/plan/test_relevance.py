@@ -206,7 +206,8 @@ def test_kustomization_that_does_not_parse_may_patch_a_cluster_even_if_no_applie
     twice = "resources: [all.yaml]\nnamespace: default\nnamespace: default\n"
     tree = {"lab/all.yaml": CLUSTER, "lab/kustomization.yaml": twice}
     plan = of_files(compare(tmp_path, tree, {"lab/kustomization.yaml": f"{twice}patches: [{{path: a.yaml}}]\n"}))
-    assert (plan.exit, bool(plan.unread)) == (3, True)
+    assert plan.exit == 3
+    assert plan.unread
 
 
 @pytest.mark.thorough

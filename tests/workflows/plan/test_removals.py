@@ -95,7 +95,9 @@ def test_removing_the_flux_kustomization_counts_as_deleting_all_pools_that_it_ap
 def test_plan_predicts_no_machine_deletion_when_a_commit_only_moves_manifests_to_another_file(tmp_path: Path) -> None:
     before = {"lab/all.yaml": CLUSTER, "by.yaml": FLUX}
     found = of_files(compare(tmp_path, before, {"lab/all.yaml": "", "lab/new.yaml": CLUSTER}))
-    assert (found.clusters, found.unread, NONE in outputs(found)[0]) == ((), (), True)
+    assert found.clusters == ()
+    assert found.unread == ()
+    assert NONE in outputs(found)[0]
 
 
 @pytest.mark.thorough

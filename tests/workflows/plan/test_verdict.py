@@ -75,7 +75,9 @@ def test_renamed_control_plane_is_to_be_restored_and_neither_scaled_down_nor_let
 )
 def test_removing_a_host_is_not_feasible_if_it_must_be_in_use(had, left, by, level, is_unread, tmp_path) -> None:
     found = metal(tmp_path, hosts(had), hosts(left), by)
-    assert (levels(found, "teardown"), found.exit, bool(found.unread)) == ([level], 3 * (level == "error"), is_unread)
+    assert levels(found, "teardown") == [level]
+    assert found.exit == 3 * (level == "error")
+    assert bool(found.unread) == is_unread
     assert all(f"host-{left}" in text and (NONE in text) <= (not is_unread) for text in outputs(found))
     assert ("if it is pruned" in outputs(found)[0]) is (not by)
     assert [str(each.level) for each in report(tmp_path).findings if each.rule == "teardown"] == [level]
@@ -100,7 +102,8 @@ def selected(*roles: str) -> list:
 def test_only_the_hosts_that_a_pool_selects_count(first: str, last: str, code: int, tmp_path: Path) -> None:
     before = selected(first, *["lab"] * 5, last)
     found = metal(tmp_path, before, before[:-1])
-    assert (found.exit, "can hold 5 of the 6 machines" in found.insights[0].what) == (code, bool(code))
+    assert found.exit == code
+    assert ("can hold 5 of the 6 machines" in found.insights[0].what) == bool(code)
 
 
 @pytest.mark.parametrize(("others", "expected"), [(5, ["warning"]), (6, [])])
@@ -177,7 +180,8 @@ def test_summary_follows_the_strategy(pool: int, strategy: object, said: str, no
     for each, version in ((before, "v1.34.2"), (after, "v1.34.3")):
         each[pool] = put(parts.cluster("lab", version)[pool], ("spec", "rollout"), strategy and {"strategy": strategy})
     (plan,) = metal(tmp_path, before, after).clusters
-    assert (said in about(plan.pools[0]), not_said in about(plan.pools[0])) == (True, False)
+    assert said in about(plan.pools[0])
+    assert not_said not in about(plan.pools[0])
     assert ("to replace" in headline(plan)) is (strategy != {"type": "OnDelete"})
 
 

@@ -54,7 +54,8 @@ def test_log_of_a_users_cluster_comes_with_a_note_about_what_is_not_simulated(
     run: Run, snapshot: Path, flags: str, noted: bool
 ) -> None:
     result = run("rehearse", "--snapshot", str(snapshot), *flags.split())
-    assert ("no wait for storage" in result.stdout, "are not simulated" in result.stderr) == (noted, noted)
+    assert ("no wait for storage" in result.stdout) == noted
+    assert ("are not simulated" in result.stderr) == noted
 
 
 @pytest.mark.thorough
@@ -76,7 +77,8 @@ def test_rehearse_assumes_and_reports_default_pool_sizes_missing_from_config(run
     assert result.exit_code == 0
     assert "3 control-plane machines, 3 workers" in result.stderr
     result = run("rehearse", "--cluster", "lab")
-    assert (result.exit_code, "default/lab" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "default/lab" in result.stderr
 
 
 @pytest.mark.thorough
@@ -84,11 +86,13 @@ def test_rehearse_exits_3_if_worker_pools_would_roll_out_in_parallel_or_max_surg
     run: Run, snapshot: Path, folder: Path
 ) -> None:
     result = run("rehearse", "--snapshot", str(snapshot))
-    assert (result.exit_code, "[parallel-deployments]" in result.stdout) == (3, True)
+    assert result.exit_code == 3
+    assert "[parallel-deployments]" in result.stdout
     assert run("rehearse", "--snapshot", str(snapshot), "--only", "cpu").exit_code == 0
     surging = SNAPSHOT | {"controlPlane": {"name": "prod", "maxSurge": 1}}
     result = run("rehearse", "--snapshot", str(written(folder, surging)), "--only", "prod")
-    assert (result.exit_code, "[max-surge]" in result.stdout) == (3, True)
+    assert result.exit_code == 3
+    assert "[max-surge]" in result.stdout
 
 
 @pytest.mark.thorough
@@ -168,7 +172,8 @@ def test_invalid_snapshot_errors_include_line_numbers(run: Run, folder: Path) ->
 def test_rehearse_save_flag_refuses_to_overwrite_a_file_that_is_not_a_snapshot(run: Run, folder: Path) -> None:
     before = (folder / "rollout.yaml").read_text()
     result = run("rehearse", "--only", "homelab-workers", "--save", "rollout.yaml")
-    assert (result.exit_code, "not a snapshot" in result.stderr) == (3, True)
+    assert result.exit_code == 3
+    assert "not a snapshot" in result.stderr
     assert (folder / "rollout.yaml").read_text() == before
     for _ in range(2):
         assert run("rehearse", "--only", "homelab-workers", "--save", "own.yaml").exit_code == 0
@@ -189,7 +194,9 @@ def test_rehearsal_in_enforce_mode_rolls_out_machine_deployments_in_the_snapshot
 
 def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order() -> None:
     saved = Blueprint.model_validate(SNAPSHOT).with_values({"enforce": "true", "workerOrder": "one"})
-    assert (saved.enforce, [pool.name for pool in saved.workers], saved.parameters) == (True, ["one", "cpu", "gpu"], {})
+    assert saved.enforce is True
+    assert [pool.name for pool in saved.workers] == ["one", "cpu", "gpu"]
+    assert saved.parameters == {}
 
 
 @pytest.mark.thorough

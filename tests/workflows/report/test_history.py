@@ -121,7 +121,9 @@ def test_report_data_does_not_depend_on_the_wording_of_log_lines(
     monkeypatch.setattr(Journal, "_note", lambda self, now, _: note(self, now, "other words"))
     found = later(stored(ended("second-failure", tmp_path / "b")))
     assert {line.text for line in found.log} == {"other words"}
-    assert (len(found.slots), [mark.rule for mark in found.marks], bool(found.run.commands)) == (2, ["G2"], True)
+    assert len(found.slots) == 2
+    assert [mark.rule for mark in found.marks] == ["G2"]
+    assert found.run.commands
     assert found.model_dump(exclude={"log"}) == expected.model_dump(exclude={"log"})
 
 

@@ -27,7 +27,8 @@ def test_report_shows_each_machine_replacement_as_finished_only_after_its_soak_t
     assert [(each.name, each.successor) for each in found.replacements] == [(s.was, s.now) for s in found.slots]
     for each, slot in zip(found.replacements, found.slots, strict=True):
         assert each.opened_at <= slot.spans[0].since
-        assert ((each.closed_at - slot.spans[-1].since).total_seconds() >= 295, each.left_open) == (True, False)
+        assert (each.closed_at - slot.spans[-1].since).total_seconds() >= 295
+        assert each.left_open is False
     assert sum(mark.rule == "replacement" for mark in found.marks) == 6
 
 

@@ -161,7 +161,8 @@ def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_work
         ("pool", "control-plane", 60),
         ("pool", "workers/db", 60),
     ]
-    assert (checks[0].source.expression, "{{" in values["siteValues"]) == (text, False)
+    assert checks[0].source.expression == text
+    assert "{{" not in values["siteValues"]
     assert "checks" not in applied_values(exported, "other", "watched")
     assert site.waits
 

@@ -51,7 +51,8 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
 ):
     with pytest.raises(SiteError, match=rf"rollout.yaml:{line}: \S*preconditions.waive") as error:
         load(written(tmp_path, **{level: f"preconditions: {{waive: ['{waiver}']}}"}))
-    assert (waiver in str(error.value), "kubelet-skew" in str(error.value)) == (True, True)
+    assert waiver in str(error.value)
+    assert "kubelet-skew" in str(error.value)
 
 
 @pytest.mark.parametrize(

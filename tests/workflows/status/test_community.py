@@ -19,7 +19,9 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
 ) -> None:
     now = reader(world(rule, 10)).poll()
     (insight,) = (each for each in document(now).insights if each.rule == rule)
-    assert (insight.level, "homelab-cp-1" in insight.what, cause in insight.what) == ("warning", True, True)
+    assert insight.level == "warning"
+    assert "homelab-cp-1" in insight.what
+    assert cause in insight.what
     text, commands = explanation(now)
     assert text.startswith("homelab-cp-1 ")
     assert f"[{rule}]" in text
@@ -32,5 +34,6 @@ def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> 
     site = load(Path(__file__).parents[3] / "rollout.yaml").model_copy(update={"control_plane_provider": provider})
     blueprint, _ = of_site(site, site.clusters[0])
     rehearsal = perform(commit_play(blueprint, [], blueprint.control_plane.name, Settings({}, 0, "v1beta2"), []))
-    assert (rehearsal.enforce, rehearsal.exit) == (True, 0)
+    assert rehearsal.enforce is True
+    assert rehearsal.exit == 0
     assert any("[drain]" in line.text for line in rehearsal.lines) == (provider == "talos-community")

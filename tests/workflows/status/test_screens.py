@@ -150,11 +150,9 @@ def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_t
     second["metadata"]["name"] = "second"
     simulation = with_run("converged", 0, second)
     text, commands = explanation(reader(simulation).poll())
-    assert (text.splitlines()[0], LOCK.partition(". ")[0] in text, commands) == (
-        "Run second has not started yet.",
-        True,
-        (),
-    )
+    assert text.splitlines()[0] == "Run second has not started yet."
+    assert LOCK.partition(". ")[0] in text
+    assert commands == ()
     put(simulation, run("Running", node("workers", "Running")))
     assert "Queued behind capi-homelab-x7k2p: second" in explanation(reader(simulation).poll()).text
 

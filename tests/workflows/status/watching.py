@@ -65,7 +65,9 @@ class Watcher(Client):
 
     def raw(self, path: str) -> bytes:
         node = self._cluster.runs[-1].nodes[path.split("/")[-2].removeprefix("pod-")]
-        assert (node["type"], node["phase"], "container=main" in path) == ("Pod", "Failed", True)
+        assert node["type"] == "Pod"
+        assert node["phase"] == "Failed"
+        assert "container=main" in path
         return LOG.encode()
 
 

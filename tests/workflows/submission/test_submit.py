@@ -224,7 +224,8 @@ def test_workflow_creation_is_not_retried_after_a_503_that_leaves_its_outcome_un
 def test_a_cluster_that_the_config_file_does_not_list_gets_a_warning(run: Run, cluster: str, warned: bool) -> None:
     example = Path(__file__).parents[3] / "rollout.yaml"
     result = run("submit", "--dry-run=client", "--site", str(example), "--cluster", cluster)
-    assert (result.exit_code, "did you mean homelab?" in result.stderr) == (0, warned)
+    assert result.exit_code == 0
+    assert ("did you mean homelab?" in result.stderr) == warned
 
 
 def test_a_cluster_may_be_given_with_its_namespace(on: Run, api: FakeApi) -> None:

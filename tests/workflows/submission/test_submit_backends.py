@@ -81,7 +81,9 @@ def test_python_submit_and_wait_match_the_cli(server: FakeApi, run: Run) -> None
     server.course = [{}, PENDING, BREACH]
     arguments = ("homelab", {"scope": "workers", "acknowledge": True})
     started = submit(SITE, *arguments)
-    assert (started.name, started.namespace, started.server.startswith(server.url)) == (NAME, "argo", True)
+    assert started.name == NAME
+    assert started.namespace == "argo"
+    assert started.server.startswith(server.url)
     assert wait(started) == wait(NAME) == RunResult(3, SENTENCE)
     assert not wait(started)
     assert TOKEN not in repr(started)
@@ -140,7 +142,8 @@ def test_submit_through_argo_server_warns_that_the_watch_flag_needs_the_kubernet
     result = run("submit", "--watch")
     assert (result.exit_code, result.stdout) == (0, f"workflow.argoproj.io/{NAME} created\n")
     first, second, *_ = result.stderr.splitlines()
-    assert (f"{argo.url}/ui" in first, "--watch" in second) == (True, True)
+    assert f"{argo.url}/ui" in first
+    assert "--watch" in second
     assert set(argo.tokens) == {f"Bearer {TOKEN}"}
 
 
@@ -196,7 +199,9 @@ def test_failed_template_lookup_creates_no_workflow_and_hides_the_token(
 ) -> None:
     argo.replies["GET", TEMPLATE] = reply
     result = run("submit")
-    assert (result.exit_code, argo.posts(), TOKEN in result.output) == (code, [], False)
+    assert result.exit_code == code
+    assert argo.posts() == []
+    assert TOKEN not in result.output
 
 
 @pytest.mark.parametrize(
@@ -213,13 +218,17 @@ def test_invalid_argo_environment_variable_is_rejected_without_leaking_the_token
 ) -> None:
     monkeypatch.setenv(f"ARGO_{name}", value)
     result = run("submit")
-    assert (result.exit_code, argo.requests, TOKEN in result.output) == (2, [], False)
+    assert result.exit_code == 2
+    assert argo.requests == []
+    assert TOKEN not in result.output
     assert f"ARGO_{name}" in result.stderr
 
 
 def test_tls_is_verified_unless_turned_off() -> None:
     default = service_from({"ARGO_SERVER": "argo.example:443", "ARGO_TOKEN": "Bearer v2:x\n"})
-    assert (default.host, default.verify_ssl, default.token) == ("https://argo.example:443/", True, "Bearer v2:x")
+    assert default.host == "https://argo.example:443/"
+    assert default.verify_ssl is True
+    assert default.token == "Bearer v2:x"
     assert not service_from({"ARGO_SERVER": "argo.example", "ARGO_INSECURE_SKIP_VERIFY": "true"}).verify_ssl
 
 

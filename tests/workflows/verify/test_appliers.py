@@ -71,7 +71,8 @@ def test_error_is_downgraded_to_a_warning_in_a_file_that_no_argo_cd_application_
     assert said(tmp_path) == {("control-plane-size", "warning")}
     found = report(tmp_path)
     assert "nothing in this tree applies it" in found.findings[0].text
-    assert (found.unreached > 0, found.objects > 0) == (True, True)
+    assert found.unreached > 0
+    assert found.objects > 0
 
 
 def test_clusterctl_template_with_unsubstituted_variables_gives_only_a_warning(tmp_path: Path) -> None:
@@ -94,7 +95,9 @@ def test_external_charts_are_reported_in_one_warning(tmp_path: Path) -> None:
     release = "---\napiVersion: helm.toolkit.fluxcd.io/v2\nkind: HelmRelease\nmetadata: {{name: r{0}}}\nspec: {{chart: {{spec: {{chart: c{0}}}}}}}\n"
     files = KUSTOMIZED | {"releases.yaml": "".join(release.format(number) for number in range(9))}
     (found,) = report(written(tmp_path, files)).findings
-    assert (found.rule, str(found.level), "and 6 more" in found.text) == ("unread", "warning", True)
+    assert found.rule == "unread"
+    assert str(found.level) == "warning"
+    assert "and 6 more" in found.text
 
 
 CHART = {"charts/lab/Chart.yaml": "name: lab\n", "charts/lab/templates/cluster.yaml": "{{ .Values.x }}\n"}

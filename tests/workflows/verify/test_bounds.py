@@ -71,7 +71,9 @@ def test_verify_exits_2_if_the_repository_exceeds_a_size_limit(
     module, limit, most, tree, text = MANY[kind]
     monkeypatch.setattr(module, limit, most)
     code, said_ = run(written(tmp_path, tree), monkeypatch)
-    assert (code, f"more than {text}" in said_, "nothing was verified. Next: " in said_) == (2, True, True), said_
+    assert code == 2, said_
+    assert f"more than {text}" in said_, said_
+    assert "nothing was verified. Next: " in said_, said_
 
 
 @pytest.mark.thorough
@@ -87,7 +89,9 @@ def test_verify_exits_2_at_its_time_limit(monkeypatch: pytest.MonkeyPatch, tmp_p
     monkeypatch.setattr("workflows.verify.deadline.at_most", at_once)
     monkeypatch.setattr("workflows.verify.judge.judge", lambda *_: [each for each in iter(int, 1) if each])  # for ever
     code, said_ = run(tmp_path, monkeypatch)
-    assert (code, seen, "more than 1 seconds of work" in said_) == (2, [deadline.SECONDS], True)
+    assert code == 2
+    assert seen == [deadline.SECONDS]
+    assert "more than 1 seconds of work" in said_
 
 
 LARGE = """
@@ -130,7 +134,8 @@ def test_plan_command_exits_2_if_reading_a_git_commit_exceeds_the_memory_limit(m
 
     monkeypatch.setattr("workflows.plan.files.read", greedy)
     result = CliRunner().invoke(app, ["plan", "--git", "HEAD"])
-    assert (result.exit_code, "more than 2,048 MiB of memory" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "more than 2,048 MiB of memory" in result.stderr
 
 
 @pytest.mark.parametrize(("old", "new"), [("name: homelab\n", "name: 0x{}\n"), ("version: v1.", "version: v1.{}")])
@@ -154,7 +159,8 @@ def test_verify_exits_with_code_2_if_patches_nest_an_object_too_deeply(
     patches = "".join(f"    - {{op: add, path: /spec{'/a' * (i * 150)}, value: {nested}}}\n" for i in range(8))
     text = f"resources: [all.yaml]\npatches:\n- target: {{kind: Cluster}}\n  patch: |\n{patches}"
     code, said_ = run(written(tmp_path, KUSTOMIZED | {"lab/kustomization.yaml": text}), monkeypatch)
-    assert (code, "in each other" in said_) == (2, True)
+    assert code == 2
+    assert "in each other" in said_
 
 
 def test_verify_gives_at_most_40_duplicate_findings_for_a_base_that_is_included_a_million_times(tmp_path: Path) -> None:

@@ -42,7 +42,9 @@ def given(folder: Path, release: Release | None) -> tuple[list[str], str]:
     """Return helm's arguments, with its temporary home written as ~, and the contents of its values files."""
     build(folder, SHOW, release)
     path, home, plugins, *arguments = (folder / "helm.given").read_text().splitlines()
-    assert (path, plugins, Path(home).exists()) == (os.environ["PATH"], "", False)
+    assert path == os.environ["PATH"]
+    assert plugins == ""
+    assert not Path(home).exists()
     return [each.replace(home, "~") for each in arguments], (folder / "helm.values").read_text()
 
 
@@ -102,7 +104,8 @@ def test_objects_rendered_by_helm_are_reported_at_line_1_of_their_chart_template
     bad = f"{chart}/templates/bad.yaml"
     (problem,) = found.problems
     assert told(problem) == ("not-yaml", "error", Place(bad, 1), f"${{EDITOR:-vi}} +1 {bad}")
-    assert (problem.object, "'a' is given twice" in problem.text) == (bad, True)
+    assert problem.object == bad
+    assert "'a' is given twice" in problem.text
     assert found.files == {f"{chart}/Chart.yaml", a.path, b.path, AT.place.path, bad}
 
 
@@ -133,7 +136,9 @@ def test_helm_render_failure_is_a_warning_if_the_chart_is_undeployed_or_lacks_a_
     (problem,) = found.problems
     level = "warning" if rule == "unread" else "error"
     assert told(problem) == (rule, level, place, f"{command} {tmp_path}/chart")
-    assert (problem.object, said in problem.text, found.objects) == (place.path, True, []), problem.text
+    assert problem.object == place.path, problem.text
+    assert said in problem.text, problem.text
+    assert found.objects == [], problem.text
 
 
 @pytest.mark.thorough

@@ -54,4 +54,5 @@ def test_yaml_syntax_error_caused_by_a_tab_or_non_breaking_space_names_that_char
     text: str, cause: str, tmp_path: Path
 ) -> None:
     (found,) = report(written(tmp_path, {"a.yaml": text})).findings
-    assert (found.rule, cause in found.text) == ("not-yaml", True)
+    assert found.rule == "not-yaml"
+    assert cause in found.text

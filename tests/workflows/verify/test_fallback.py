@@ -167,7 +167,9 @@ def build(folder: Path, text: str, real: list[str], **more: str) -> Build:
 
 def test_without_a_program_the_error_stays_and_names_what_to_install(tmp_path: Path) -> None:
     (found,) = build(tmp_path, REPLACING, []).problems
-    assert (found.rule, str(found.level), fallback.INSTALL in found.text) == ("unread", "error", True)
+    assert found.rule == "unread"
+    assert str(found.level) == "error"
+    assert fallback.INSTALL in found.text
 
 
 def test_program_is_not_run_for_a_build_without_errors(tmp_path: Path) -> None:

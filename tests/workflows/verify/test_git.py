@@ -48,7 +48,8 @@ def test_shallow_clone_without_merge_base_exits_2_and_suggests_unshallow(
 ) -> None:
     git(tmp_path, "clone", "-q", "--depth", "1", "--no-single-branch", f"file://{parted}", "shallow")
     result = run(tmp_path / "shallow", monkeypatch, "--since", "origin/main")
-    assert (result.exit_code, "Next: git fetch --unshallow" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "Next: git fetch --unshallow" in result.stderr
 
 
 @pytest.mark.thorough
@@ -74,7 +75,8 @@ def test_partial_clone_with_missing_blobs_exits_2_and_suggests_a_fetch_instead_o
     git(tmp_path, "clone", "-q", "--filter=blob:none", f"file://{parted}", "part")
     written(tmp_path / "part", {"lab/all.yaml": OTHER_DISK})
     result = run(tmp_path / "part", monkeypatch, "--since", "HEAD~1")
-    assert (result.exit_code, "Next: git fetch --refetch --no-filter" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "Next: git fetch --refetch --no-filter" in result.stderr
     git(tmp_path / "part", "fetch", "-q", "--refetch", "--no-filter")
     assert run(tmp_path / "part", monkeypatch, "--since", "HEAD~1").exit_code == 3
 
@@ -171,7 +173,8 @@ def test_secret_stored_encrypted_in_git_is_not_reported_as_plaintext(stored: byt
 def test_verify_exits_2_if_the_since_option_is_not_a_commit(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("main..feature", "^main", "HEAD:lab", "--all", "@{u}"):
         result = run(parted, monkeypatch, f"--since={name}")
-        assert (result.exit_code, "Next: git " in result.stderr) == (2, True), name
+        assert result.exit_code == 2, name
+        assert "Next: git " in result.stderr, name
 
 
 @pytest.mark.thorough

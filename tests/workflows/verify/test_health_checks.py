@@ -32,7 +32,9 @@ def test_node_startup_timeout_under_20_minutes_gives_a_warning(
     version: str, spec: str, line: str, minutes: float, tmp_path: Path
 ) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER + CHECK.format(version, spec)}, health_checks)
-    assert (found.rule, str(found.level), f"{minutes} min" in found.text) == ("health-check", "warning", True)
+    assert found.rule == "health-check"
+    assert str(found.level) == "warning"
+    assert f"{minutes} min" in found.text
     assert (found.object, line_of(found)) == ("MachineHealthCheck default/more", line)
 
 

@@ -34,7 +34,9 @@ def test_mistake_in_a_kustomize_base_that_two_overlays_share_is_reported_only_on
     files = {"base/all.yaml": CLUSTER.replace('"0%"', "1"), "base/kustomization.yaml": "resources: [all.yaml]\n"}
     files |= {f"{each}/kustomization.yaml": "resources: [../base]\n" for each in ("lab", "sample")}
     (found,) = report(written(tmp_path, files | SETTINGS | {"by.yaml": application()})).findings
-    assert (found.rule, str(found.level), "nothing in this tree applies" in found.text) == ("max-surge", "error", False)
+    assert found.rule == "max-surge"
+    assert str(found.level) == "error"
+    assert "nothing in this tree applies" not in found.text
 
 
 def test_report_counts_files_objects_and_unapplied_objects(tmp_path: Path) -> None:

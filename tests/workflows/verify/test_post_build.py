@@ -139,7 +139,9 @@ def test_block_scalar_keeps_its_style_and_line_after_substitution() -> None:
     by, item = documents("spec: {postBuild: {substitute: {A: b}}}\n---\nkind: X\na: |\n  x: ${A}\n", "f")
     node = Variables(by).put_into(Object(item)).root.at("a")
     assert node
-    assert (node.value, node.block, node.place.line) == ("x: b\n", True, 4)
+    assert node.value == "x: b\n"
+    assert node.block is True
+    assert node.place.line == 4
 
 
 def test_inline_substitute_overrides_substitute_from() -> None:

@@ -58,7 +58,8 @@ def test_nul_character_in_a_kustomization_path_is_reported_as_a_build_error(text
     """A NUL in a path must give a finding and not a crash, although the operating system and Python reject it."""
     (tmp_path / "kustomization.yaml").write_text(text)
     (found,) = judge(str(tmp_path)).findings
-    assert (found.rule, "a\N{SYMBOL FOR NULL}b" in found.text) == ("build", True)
+    assert found.rule == "build"
+    assert "a\N{SYMBOL FOR NULL}b" in found.text
 
 
 JSON = (

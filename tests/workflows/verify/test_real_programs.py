@@ -110,11 +110,9 @@ def test_missing_chart_dependency_is_not_fetched_and_gives_a_warning(
     needs = "dependencies: [{name: other, version: 1.0.0, repository: 'https://charts.example.org'}]\n"
     tree = written(tmp_path, KUSTOMIZED | {"charts/x/Chart.yaml": CHART["charts/lab/Chart.yaml"] + needs})
     (found,) = report(tree, helm=program("helm")).findings
-    assert (found.rule, str(found.level), found.next.startswith("helm dependency build ")) == (
-        "unread",
-        "warning",
-        True,
-    )
+    assert found.rule == "unread"
+    assert str(found.level) == "warning"
+    assert found.next.startswith("helm dependency build ")
 
 
 def test_suggested_sops_command_encrypts_secret_and_clears_the_plaintext_finding(
@@ -145,7 +143,9 @@ def test_suggested_sops_command_encrypts_secret_and_clears_the_plaintext_finding
     for each in found:
         subprocess.run(["bash", "-c", each.next], cwd=tree, env=environment, check=True, capture_output=True)
     text = (tree / "it's a secret.yaml").read_text()
-    assert ("kind: Secret" in text, "hunter2" in text, "name: s" in text) == (True, False, True)
+    assert "kind: Secret" in text
+    assert "hunter2" not in text
+    assert "name: s" in text
     assert "hunter2" not in (tree / "lab/secret.env").read_text()
     left = {(each.rule, Path(each.place.path).name) for each in report(tree).findings}
     still = {("secret-build", "it's a secret.yaml"), ("secret-build", "kustomization.yaml")}

@@ -70,7 +70,8 @@ def test_github_action_prints_error_annotations_and_fails_when_verify_finds_erro
     assert (step.returncode, verified(step.stdout).exit_code) == (3, 0), "the step ends as its program does"
     written(tmp_path, {"lab/all.yaml": BAD})
     result = verified(step.stdout)
-    assert (result.exit_code, result.stdout.startswith("::error file=lab/all.yaml,line=")) == (3, True)
+    assert result.exit_code == 3
+    assert result.stdout.startswith("::error file=lab/all.yaml,line=")
 
 
 @pytest.mark.thorough
@@ -84,7 +85,8 @@ def test_github_action_compares_with_the_since_branch_and_fails_if_that_branch_i
     assert verified(action(tree, teller).stdout).exit_code == 0
     assert verified(action(tree, teller, since="target").stdout).exit_code == 3
     result = verified(action(tree, teller, since="origin/main").stdout)
-    assert (result.exit_code, "::error title=since::" in result.stdout) == (2, True)
+    assert result.exit_code == 2
+    assert "::error title=since::" in result.stdout
 
 
 def test_github_action_passes_its_exclude_format_and_output_inputs_to_verify(
@@ -152,7 +154,8 @@ def test_github_action_does_not_import_python_packages_from_the_repository_that_
     tree = written(tmp_path / "tree", KUSTOMIZED | evil | {"lab/all.yaml": BAD})
     gone = written(tmp_path / "gone", {f"{name}.py": "raise ImportError\n" for name in ("hera", "kubernetes")})
     done = action(tree, Path(sys.executable), f"{gone}:{ROOT}")
-    assert (done.returncode, "control-plane-size" in done.stdout) == (3, True), done.stderr
+    assert done.returncode == 3, done.stderr
+    assert "control-plane-size" in done.stdout, done.stderr
     assert not (tree / "pwned").exists()
 
 

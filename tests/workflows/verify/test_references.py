@@ -26,7 +26,10 @@ INFRASTRUCTURE = (
 )  # fmt: skip
 def test_reference_to_missing_object_is_an_error(old: str, new: str, of: str, missing: str, tmp_path: Path) -> None:
     (found,) = ruled(tmp_path, {"x.yaml": CLUSTER.replace(old, new)}, references)
-    assert (found.rule, str(found.level), found.object, missing in found.text) == ("reference", "error", of, True)
+    assert found.rule == "reference"
+    assert str(found.level) == "error"
+    assert found.object == of
+    assert missing in found.text
 
 
 def test_dangling_reference_is_reported_at_its_line(tmp_path: Path) -> None:

@@ -73,7 +73,8 @@ def test_plaintext_secret_is_reported_at_its_line_with_command_to_fix_it(
     """A value added by a patch cannot be encrypted in place, so the command opens its line in an editor."""
     (found,) = ruled(tmp_path, files, plaintext)
     assert (found.rule, str(found.level), found.object, found.place.line) == ("plaintext-secret", "error", of, line)
-    assert (found.next, "hunter" in found.text) == (next.format(tmp_path), False)
+    assert found.next == next.format(tmp_path)
+    assert "hunter" not in found.text
     closed = loaded(tmp_path, {})
     closed.is_open = lambda path: False  # git ignores it, or writes it encrypted
     assert list(plaintext(closed)) == []

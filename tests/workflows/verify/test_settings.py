@@ -24,7 +24,8 @@ def run(folder: Path, monkeypatch: pytest.MonkeyPatch, *arguments: str) -> Resul
 def test_excluded_files_are_skipped_and_counted(pattern: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN})
     result = run(tmp_path, monkeypatch, ".", "--exclude", pattern)
-    assert (result.exit_code, "1 file excluded" in result.stderr) == (0, True)
+    assert result.exit_code == 0
+    assert "1 file excluded" in result.stderr
 
 
 def test_verify_skips_files_excluded_in_its_settings_file_without_needing_the_exclude_flag(
@@ -34,7 +35,8 @@ def test_verify_skips_files_excluded_in_its_settings_file_without_needing_the_ex
     assert run(tmp_path, monkeypatch, ".").exit_code == 3
     written(tmp_path, {FILE: "exclude: [samples]\n"})
     result = run(tmp_path, monkeypatch, ".")
-    assert (result.exit_code, "1 file excluded" in result.stderr) == (0, True)
+    assert result.exit_code == 0
+    assert "1 file excluded" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -67,7 +69,8 @@ def test_invalid_settings_file_exits_2(
 ) -> None:
     written(tmp_path, KUSTOMIZED | {FILE: text})
     result = run(tmp_path, monkeypatch, ".")
-    assert (result.exit_code, wrong in result.stderr) == (2, True), result.stderr
+    assert result.exit_code == 2, result.stderr
+    assert wrong in result.stderr, result.stderr
     assert line is None or f"{FILE}:{line}:" in result.stderr
 
 
@@ -75,7 +78,8 @@ def test_unreadable_settings_file_exits_2(tmp_path: Path, monkeypatch: pytest.Mo
     written(tmp_path, KUSTOMIZED)
     (tmp_path / FILE).symlink_to("gone")
     result = run(tmp_path, monkeypatch, ".")
-    assert (result.exit_code, f"{FILE}: a broken symlink. Next: " in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert f"{FILE}: a broken symlink. Next: " in result.stderr
 
 
 def test_verify_with_file_arguments_reads_the_whole_tree_but_shows_only_the_findings_in_those_files(
@@ -83,7 +87,9 @@ def test_verify_with_file_arguments_reads_the_whole_tree_but_shows_only_the_find
 ) -> None:
     written(tmp_path, KUSTOMIZED | {"samples/cluster.yaml": BROKEN, "other/x.yaml": "a: 1\na: 2\n"})
     result = run(tmp_path, monkeypatch, "samples/cluster.yaml", "lab/all.yaml")
-    assert (result.exit_code, result.stdout.count("✖"), "1 finding in other files" in result.stderr) == (3, 1, True)
+    assert result.exit_code == 3
+    assert result.stdout.count("✖") == 1
+    assert "1 finding in other files" in result.stderr
     assert run(tmp_path, monkeypatch, "lab/all.yaml").exit_code == 0
 
 
@@ -93,9 +99,11 @@ def test_verify_exits_2_if_none_of_its_file_arguments_is_a_manifest(
 ) -> None:
     written(tmp_path, KUSTOMIZED | {name: "{}\n", "chart/Chart.yaml": "name: x\n"})
     result = run(tmp_path, monkeypatch, name)
-    assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert f"{name}: not a YAML file" in result.stderr
     result = run(tmp_path, monkeypatch, name, "lab/all.yaml")
-    assert (result.exit_code, f"{name}: not a YAML file" in result.stderr) == (0, True)
+    assert result.exit_code == 0
+    assert f"{name}: not a YAML file" in result.stderr
 
 
 def test_verify_exits_0_when_asked_to_verify_an_excluded_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -108,7 +116,8 @@ def test_excluding_every_file_exits_2(tmp_path: Path, monkeypatch: pytest.Monkey
     """The suggested command depends on what excluded the files: the `--exclude` flag or the settings file."""
     written(tmp_path, KUSTOMIZED)
     asked = run(tmp_path, monkeypatch, ".", "--exclude", "*")
-    assert (asked.exit_code, "all 3 YAML files are excluded" in asked.stderr) == (2, True)
+    assert asked.exit_code == 2
+    assert "all 3 YAML files are excluded" in asked.stderr
     assert asked.stderr.endswith("Next: capi-rollout verify .\n")
     written(tmp_path, {FILE: "exclude: ['*']\n"})
     assert run(tmp_path, monkeypatch, ".").stderr.endswith(f"Next: cat ./{FILE}\n")
@@ -127,7 +136,9 @@ def test_verify_exits_2_if_given_two_folders_a_missing_file_or_a_file_outside_th
 ) -> None:
     written(tmp_path, {"x.yaml": "a: 1\n"})
     result = run(written(tmp_path / "tree", KUSTOMIZED), monkeypatch, *arguments)
-    assert (result.exit_code, said in result.stderr, "Next: " in result.stderr) == (2, True, True), result.stderr
+    assert result.exit_code == 2, result.stderr
+    assert said in result.stderr, result.stderr
+    assert "Next: " in result.stderr, result.stderr
 
 
 def test_tree_with_manifests_only_in_hidden_folders_exits_2_and_suggests_a_find_command(
@@ -135,7 +146,8 @@ def test_tree_with_manifests_only_in_hidden_folders_exits_2_and_suggests_a_find_
 ) -> None:
     written(tmp_path, {".archive/x.yaml": CLUSTER})
     result = run(tmp_path, monkeypatch, ".")
-    assert (result.exit_code, "-not -path '*/.*'" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "-not -path '*/.*'" in result.stderr
 
 
 def test_verify_exits_2_if_the_repository_has_nothing_but_a_remote_kustomize_base(
@@ -143,11 +155,14 @@ def test_verify_exits_2_if_the_repository_has_nothing_but_a_remote_kustomize_bas
 ) -> None:
     written(tmp_path, {"x/kustomization.yaml": "resources: [https://example.org/x.yaml]\n"})
     result = run(tmp_path, monkeypatch, ".")
-    assert (result.exit_code, result.stdout.count("⚠"), "nothing was verified" in result.stderr) == (2, 1, True)
+    assert result.exit_code == 2
+    assert result.stdout.count("⚠") == 1
+    assert "nothing was verified" in result.stderr
 
 
 def test_helm_option_exits_2_if_helm_is_not_on_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     written(tmp_path, KUSTOMIZED)
     monkeypatch.setenv("PATH", str(tmp_path))
     result = run(tmp_path, monkeypatch, ".", "--helm")
-    assert (result.exit_code, "helm is not on PATH" in result.stderr) == (2, True)
+    assert result.exit_code == 2
+    assert "helm is not on PATH" in result.stderr

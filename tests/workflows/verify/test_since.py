@@ -71,7 +71,8 @@ def test_same_named_clusters_in_two_folders_are_not_compared_with_each_other(tmp
     assert said(tmp_path) == set()
     written(tmp_path, {"site-b/cluster.yaml": other.replace("/dev/sda", "/dev/sdb")})
     (found,) = report(tmp_path).findings
-    assert (found.rule, found.place.path.endswith("site-b/cluster.yaml")) == ("immutable", True)
+    assert found.rule == "immutable"
+    assert found.place.path.endswith("site-b/cluster.yaml")
 
 
 @pytest.mark.thorough

@@ -75,7 +75,8 @@ def test_invalid_strategic_patch_is_reported_at_its_line(entry: str, line: int, 
 @pytest.mark.parametrize(("entries", "text"), [("        - machine: {}\n", "string"), ("        - ''\n", "is empty")])
 def test_strategic_patch_entry_must_be_a_non_empty_string(entries: str, text: str, tmp_path: Path) -> None:
     (found,) = report(tree(tmp_path, patched(entries))).findings
-    assert (found.rule, text in found.text) == ("talos-patch", True)
+    assert found.rule == "talos-patch"
+    assert text in found.text
 
 
 @pytest.mark.parametrize("which", ["controlplane", "init"])

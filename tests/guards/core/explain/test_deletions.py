@@ -87,7 +87,9 @@ def test_deletion_is_stuck_after_stuck_after_or_a_shorter_timeout(seconds, optio
 def test_each_stage_names_what_blocks_it_and_offers_to_skip_only_that(reason, named, ending, loss):
     poll = deleting("w-1", reason, f"{PRE_DRAIN}/a", f"{PRE_TERMINATE}/b")
     (force,) = forcing(poll)
-    assert (named in finding(poll).text, ending in force.command, force.loss) == (True, True, loss)
+    assert named in finding(poll).text
+    assert ending in force.command
+    assert force.loss == loss
     assert finding(poll).remedies[0].loss is Risk.NOTHING
 
 
@@ -135,7 +137,9 @@ def test_another_hook_of_a_control_plane_is_offered_only_if_its_etcd_hook_is_kno
 def test_finalizer_comes_only_after_the_host_has_left_etcd_is_retired_and_is_off(kind, provider_id, retire):
     (force,) = forcing(deleting("cp-1", INFRASTRUCTURE, kind=kind, provider_id=provider_id, **TALOS))
     _data, etcd, retiring, power = force.first
-    assert (force.loss, etcd.command.endswith("etcd members"), "power" in power.text) == (Risk.QUORUM, True, True)
+    assert force.loss == Risk.QUORUM
+    assert etcd.command.endswith("etcd members")
+    assert "power" in power.text
     assert " ".join(shlex.split(retiring.command)[1:]) == retire
     assert shlex.split(force.command)[4:] == [
         f"{kind.lower()}.infrastructure.cluster.x-k8s.io", "infra-1",
@@ -158,7 +162,8 @@ def test_host_loses_its_owner_before_the_garbage_collector_could_delete_it(kind,
 
 def test_etcd_of_a_kubeadm_control_plane_is_checked_without_talosctl():
     (force,) = forcing(deleting("cp-1", INFRASTRUCTURE, cp_pool={"provider": "kubeadm"}))
-    assert ("etcd" in force.first[1].text, force.first[1].command) == (True, "")
+    assert "etcd" in force.first[1].text
+    assert force.first[1].command == ""
 
 
 def test_host_of_the_last_control_plane_machine_is_not_given_up():
@@ -168,7 +173,8 @@ def test_host_of_the_last_control_plane_machine_is_not_given_up():
 @pytest.mark.parametrize("reason", [DRAIN, INFRASTRUCTURE])
 def test_deletion_that_is_only_paused_is_not_forced(reason):
     poll = deleting("w-1", reason, cluster={"paused": True})
-    assert (forcing(poll), "paused" in finding(poll).text) == ([], True)
+    assert forcing(poll) == []
+    assert "paused" in finding(poll).text
 
 
 @pytest.mark.parametrize(("drained", "offered"), [(899, False), (900, True)])

@@ -71,7 +71,9 @@ def test_each_of_a_pools_two_pending_machine_removals_gets_its_own_reason_for_wa
 def test_too_short_maintenance_window_does_not_end_a_run_whose_workflow_is_suspended():
     pool = TWO_OLD_SETS | {"replicas": 2}
     (turn,) = plan(make_poll(w="old+hostless degraded new", w_pool=pool, windows="12:00 1m", **SUSPENDED))
-    assert (turn.hold.rule, len(turn.waits), turn.final) == ("no-window", 1, False)
+    assert turn.hold.rule == "no-window"
+    assert len(turn.waits) == 1
+    assert turn.final is False
 
 
 WANTED = {

@@ -97,7 +97,8 @@ def test_run_rereads_the_cluster_instead_of_failing_if_a_deletion_may_be_a_scale
     verdict = last(
         [make_poll(0, 2, A, B), replace(make_poll(10, 2, A, going("b")), whole=False)], parameters(), WORKERS
     )
-    assert (verdict.exit, verdict.relist) == (None, True)
+    assert verdict.exit is None
+    assert verdict.relist is True
 
 
 def test_deleting_an_idle_pool_does_not_fail_the_run() -> None:

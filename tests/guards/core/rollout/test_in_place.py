@@ -191,7 +191,8 @@ def test_preflight_warns_about_in_place_updates_in_watch_mode_if_min_ready_secon
     seen: Snapshot, enforce: bool, warns: bool
 ) -> None:
     result = start(seen, enforce=enforce)
-    assert (result.decision, "[in-place]" in result.sentence) == (Decision.ROLL, warns)
+    assert result.decision == Decision.ROLL
+    assert ("[in-place]" in result.sentence) == warns
 
 
 def test_preflight_warns_that_updates_of_an_unsupported_control_plane_are_not_gated() -> None:

@@ -300,7 +300,9 @@ def test_run_lists_all_objects_again_before_it_fails_because_a_pool_has_too_many
     new = [starting(f"w-{number}", after(9)) for number in (4, 5)]
     seen = snapshot(*(machine(f"w-{n}") for n in (1, 2, 3)), *new, at=after(10))
     first = last([snapshot(old("w-1")), replace(seen, whole=False)], parameters(), WORKERS)
-    assert (first.exit, first.relist, first.poll_within) == (None, True, timedelta(0))
+    assert first.exit is None
+    assert first.relist is True
+    assert first.poll_within == timedelta(0)
     assert last([snapshot(old("w-1")), replace(seen, whole=True)], parameters(), WORKERS).exit is Exit.REFUSED
 
 

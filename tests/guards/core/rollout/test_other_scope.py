@@ -27,7 +27,8 @@ def test_control_plane_budget_violation_fails_a_workers_run(names: tuple[str, ..
         for s in (10, 30, 50)
     ]
     verdict = last([snapshot(), *polls], parameters(scope="workers", enforce=enforce), WORKERS)
-    assert (verdict.exit, rule in rules(verdict)) == (Exit.REFUSED, True)
+    assert verdict.exit == Exit.REFUSED
+    assert rule in rules(verdict)
     assert verdict.sentence.startswith("control-plane: ")
 
 
@@ -37,7 +38,8 @@ def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_
     assert step.last.exit is None
     assert step.memory is not None
     (message,) = waiting(Poll(seen, step.memory, step.parameters), step.last, CP)
-    assert (message.urgent, "[G2]" in message.text) == (True, True)
+    assert message.urgent is True
+    assert "[G2]" in message.text
     assert message.commands
     assert not any("taloscontrolplane" in command for command in message.commands)
     step.restart(100).see(*(snapshot(at=after(second)) for second in (100, 120, 140)))

@@ -177,8 +177,10 @@ def test_pool_in_the_snapshot_records_its_min_ready_seconds_and_whether_it_has_r
     md = deployment()
     md["spec"]["template"]["spec"]["minReadySeconds"] = 600
     plain, waiting = assemble(rows(), NOW).pools[1], assemble(rows(md=md), NOW).pools[1]
-    assert (plain.min_ready, plain.gated) == (timedelta(0), False)
-    assert (waiting.min_ready, waiting.gated) == (timedelta(minutes=10), True)
+    assert plain.min_ready == timedelta(0)
+    assert plain.gated is False
+    assert waiting.min_ready == timedelta(minutes=10)
+    assert waiting.gated is True
     md["spec"]["template"]["spec"] |= {"minReadySeconds": 0, "readinessGates": [{"conditionType": "Settled"}]}
     assert assemble(rows(md=md), NOW).pools[1].gated
     assert assemble(rows(), NOW).pools[0].gated is False
@@ -206,22 +208,28 @@ def fleet(*wires: dict[str, Any], version: str) -> Snapshot:
 def test_legacy_conditions_are_used_when_no_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2", seen={}), version="v1beta1")
     only_old = found.machines[0]
-    assert (only_old.ready, only_old.available, only_old.unread) == ("True", "True", False)
+    assert only_old.ready == "True"
+    assert only_old.available == "True"
+    assert only_old.unread is False
     assert any("before 1.9" in note for note in found.notes)
 
 
 def test_v1beta1_conditions_are_ignored_once_any_machine_has_v1beta2_conditions() -> None:
     found = fleet(before_the_upgrade(machine("v1beta1")), machine("v1beta1", "w-2"), version="v1beta1")
     only_old, new = found.machines
-    assert (only_old.ready, only_old.available, only_old.unread) == ("Unknown", "Unknown", True)
+    assert only_old.ready == "Unknown"
+    assert only_old.available == "Unknown"
+    assert only_old.unread is True
     assert not only_old.stale
-    assert (new.ready, new.unread) == ("True", False)
+    assert new.ready == "True"
+    assert new.unread is False
     assert found.notes == ()
 
 
 def test_readiness_of_a_v1beta2_machine_is_unknown_if_it_has_only_legacy_conditions() -> None:
     (found,) = fleet(before_the_upgrade(machine("v1beta2")), version="v1beta2").machines
-    assert (found.ready, found.unread) == ("Unknown", True)
+    assert found.ready == "Unknown"
+    assert found.unread is True
 
 
 @BOTH
@@ -265,4 +273,6 @@ def test_a_set_moves_its_machines_only_if_the_current_set_expects_them(holder: s
     value = "superseded" if holder == "first" else "other,first"
     sets[holder]["metadata"]["annotations"] = {f"in-place-updates.internal.cluster.x-k8s.io/{key}": value}
     found = {each.name: each for pool in assemble(rows(sets=tuple(sets.values())), NOW).pools for each in pool.sets}
-    assert (found["first"].outdated, found["current"].outdated, found["first"].moves) == (True, False, moves)
+    assert found["first"].outdated is True
+    assert found["current"].outdated is False
+    assert found["first"].moves == moves

@@ -102,4 +102,6 @@ def test_false_node_healthy_condition_makes_a_machine_not_ready_on_cluster_api_o
 
 def test_readiness_of_a_v1beta2_machine_is_never_read_from_its_legacy_conditions() -> None:
     row = machine_row(before_the_upgrade(machine("v1beta2")), "v1beta2")
-    assert (row.sight, row.stand_in, row.only_old_conditions) == (None, None, True)
+    assert row.sight is None
+    assert row.stand_in is None
+    assert row.only_old_conditions is True

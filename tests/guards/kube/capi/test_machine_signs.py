@@ -152,7 +152,9 @@ def test_readiness_is_read_from_the_node_healthy_condition_on_cluster_api_older_
     assert row.stand_in == Sight(Condition(Ready.TRUE, "y", "", CREATED, found=True), Ready.TRUE)
     wire["status"]["conditions"] = []
     row = machine_row(wire, "v1beta1")
-    assert (row.sight, row.stand_in, row.only_old_conditions) == (None, None, False)
+    assert row.sight is None
+    assert row.stand_in is None
+    assert row.only_old_conditions is False
     assert machine_row(machine("v1beta1"), "v1beta1").stand_in is None, "the newer ones are there"
 
 
@@ -204,7 +206,8 @@ def test_machine_is_not_remediated_if_its_node_is_ready_but_a_readiness_gate_fai
     assert machine_row(machine(version), version).remediation_blocked_by == ()
     gated = {**HEALTHY, "Ready": ("False", "NotReady"), "StorageSettled": ("False", "Rebuilding")}
     (why,) = machine_row(machine(version, seen=gated), version).remediation_blocked_by
-    assert (why.startswith("its Node is Ready"), why.rpartition(": ")[2]) == (True, "NotReady")
+    assert why.startswith("its Node is Ready")
+    assert why.rpartition(": ")[2] == "NotReady"
     hung = {**gated, "NodeReady": ("False", "NodeNotReady")}
     assert machine_row(machine(version, seen=hung), version).remediation_blocked_by == ()
 

@@ -91,7 +91,8 @@ def test_poll_builds_its_snapshot_from_the_fetched_objects_and_the_current_time(
     assert [why.split()[0] for why in seen.machines[0].outdated] == ["infrastructure", "controlPlaneConfig.data"]
     assert {each.unmet for each in seen.machines} == {("Settled is missing",)}
     assert (seen.taken_at, seen.server_ahead, seen.restored) == (eye.clock.at, eye.clock.ahead, eye.cluster.restored)
-    assert (seen.whole, eye.poll().whole) == (True, False)
+    assert seen.whole is True
+    assert eye.poll().whole is False
 
 
 def test_control_plane_state_is_unknown_when_rbac_denies_reading_infrastructure_machines() -> None:

@@ -74,7 +74,8 @@ def differences(have: Any, want: Any) -> list[str]:
 @pytest.mark.parametrize("case", DEEP_EQUAL)
 def test_talos_configs_are_compared_like_the_talos_provider_compares_them(case: str) -> None:
     have, want, equal = DEEP_EQUAL[case]
-    assert (not differences(have, want), not differences(want, have)) == (equal, equal)
+    assert (not differences(have, want)) == equal
+    assert (not differences(want, have)) == equal
     assert only_empty_in_one(talos_fingerprints(have), talos_fingerprints(want)) == set()
 
 

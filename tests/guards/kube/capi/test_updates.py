@@ -39,12 +39,14 @@ def test_status_of_an_unfinished_in_place_update_names_what_it_is_waiting_for(
 ) -> None:
     row = read(annotations, "True", message=message)
     assert awaited in row.updating
-    assert (row.update_failed, row.update_changed_at) == (False, datetime(2026, 1, 1, 11, tzinfo=UTC))
+    assert row.update_failed is False
+    assert row.update_changed_at == datetime(2026, 1, 1, 11, tzinfo=UTC)
 
 
 def test_status_of_a_failed_in_place_update_includes_the_message_of_the_updating_condition() -> None:
     row = read(MARKED | HOOK, "True", reason="InPlaceUpdateFailed", message="UpdateMachine hook failed")
-    assert (row.update_failed, row.updating) == (True, "InPlaceUpdateFailed: UpdateMachine hook failed")
+    assert row.update_failed is True
+    assert row.updating == "InPlaceUpdateFailed: UpdateMachine hook failed"
 
 
 @pytest.mark.parametrize(("at", "updated"), [(CREATED, False), ("2026-01-01T10:00:01Z", False), (LATER, True)])
@@ -52,7 +54,9 @@ def test_updating_condition_set_to_false_at_machine_creation_does_not_count_as_a
     at: str, updated: bool
 ) -> None:
     row = read({}, "False", "v1.34.0", lastTransitionTime=at)
-    assert (row.updating, row.update_changed_at is not None, bool(row.old_kubelet)) == ("", updated, updated)
+    assert row.updating == ""
+    assert (row.update_changed_at is not None) == updated
+    assert bool(row.old_kubelet) == updated
 
 
 @pytest.mark.parametrize(("kubelet", "old"), [("v1.9.0", True), ("v1.35.0+rke2r1", False), ("v1.36.0", False)])

@@ -217,7 +217,8 @@ def test_lease_loss_reports_whether_released_taken_or_deleted(
         faults.edit_lease(world, LEASE_NAME, **change)
     with pytest.raises(Lost, match=f"Lease {LEASE_NAME} {told}"):
         mine.confirm()
-    assert (mine.lost, mine.held) == (f"Lease {LEASE_NAME} {told}", False)
+    assert mine.lost == f"Lease {LEASE_NAME} {told}"
+    assert mine.held is False
 
 
 def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None:

@@ -124,7 +124,8 @@ def test_nothing_is_destroyed_without_evidence(doubt: str) -> None:
     change(world)
     with pytest.raises(Refused, match=f"{message}.*(kubectl|yourself)") as refusal:
         discard(world.call(), record)
-    assert (world.deleted, refusal.value.final) == ([], False)
+    assert world.deleted == []
+    assert refusal.value.final is False
 
 
 def test_an_instance_whose_disk_survived_ends_the_step() -> None:

@@ -42,7 +42,8 @@ def test_single_replica_holds_only_its_machine_until_there_is_a_second(state: st
     world.type(text(world))
 
     spec = world.volumes["data"]["spec"]
-    assert (spec["numberOfReplicas"], spec["dataLocality"] != "strict-local") == (2, True)
+    assert spec["numberOfReplicas"] == 2
+    assert spec["dataLocality"] != "strict-local"
     assert held(world) == ["w1 app/data"]
     world.replica("data", "w2")
     assert held(world) == []

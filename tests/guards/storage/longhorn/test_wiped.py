@@ -87,7 +87,8 @@ def test_successor_keeps_its_own_configuration_and_later_changes_by_a_person(wor
     world.add_disk("w9", FAST)
     world.discard(record)
     node = world.nodes["w9"]
-    assert (node["spec"]["tags"], node["spec"]["allowScheduling"]) == (["new", "old"], False)
+    assert node["spec"]["tags"] == ["new", "old"]
+    assert node["spec"]["allowScheduling"] is False
     assert {path: spec["tags"] for path, spec in world.disks("w9").items()} == {DEFAULT: ["ssd"], FAST: []}
     assert node["metadata"]["annotations"]["note"] == "mine"
 

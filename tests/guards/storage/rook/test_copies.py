@@ -132,7 +132,8 @@ def test_only_warnings_about_keys_are_offered_for_muting(health: str, codes: lis
 def test_errors_about_keys_are_reported_but_not_offered_for_muting() -> None:
     ceph = {"health": "HEALTH_ERR", "details": {"AUTH_INSECURE_SERVICE_TICKETS": {}, "AUTH_INSECURE_KEYS_ALLOWED": {}}}
     (commands,) = obstacles(CephCluster=[{"metadata": {"name": "ceph"}, "status": {"ceph": ceph}}]).values()
-    assert ("health detail" in commands, "health mute" in commands) == (True, False)
+    assert "health detail" in commands
+    assert "health mute" not in commands
 
 
 @pytest.mark.parametrize(

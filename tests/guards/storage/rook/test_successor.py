@@ -85,7 +85,8 @@ def test_only_a_disk_with_a_purged_osd_of_this_machine_is_to_be_wiped_again(ceph
     """Paths change with a reboot, and a new OSD can get the name. So the advice identifies the disk by its label."""
     purged(ceph).objects["Deployment"].append(osd_deployment(0, uuid, "d.lab"))
     causes = counted(ceph).causes
-    assert (causes[0].purpose, verb in causes[0].command.split()) == (Purpose.INSPECT, True)
+    assert causes[0].purpose == Purpose.INSPECT
+    assert verb in causes[0].command.split()
     advice = [each for each in causes if "delete deployment" in each.command]
     assert [(each.loss, uuid in each.text) for each in advice] == [(Risk.DATA, True)] * wipes
 

@@ -106,7 +106,9 @@ def test_drill_passes_then_names_each_broken_hook_with_which_a_run_removes_no_ma
         ("image", "absent:1"),
     ):
         row = rows[f"afterMachine hook {name}"]
-        assert (row["result"], cause in row["seen"], bool(row["next"])) == ("bad", True, True), row
+        assert row["result"] == "bad", row
+        assert cause in row["seen"], row
+        assert row["next"], row
     lab.finish(run, 3, "hook")
     assert "afterMachine hook lacks-a-package: its image has no Python module absent_package" in run.message
     assert (lab.seen.grants, lab.seen.departures) == ([], [])
@@ -122,7 +124,9 @@ def test_run_whose_trials_pass_calls_each_hook_once_without_dry_run(new_lab: New
     lab.commit(1, WEB)
     run = lab.submit("workers")
     lab.finish(run)
-    assert (len(lab.seen.departures), lab.log(run).count("dry_run="), "dry_run=true" in lab.log(run)) == (1, 1, False)
+    assert len(lab.seen.departures) == 1
+    assert lab.log(run).count("dry_run=") == 1
+    assert "dry_run=true" not in lab.log(run)
 
 
 def test_drill_from_the_argo_ui_notifies_and_neither_waits_for_a_run_nor_disturbs_it(new_lab: NewLab) -> None:
@@ -144,14 +148,17 @@ def test_drill_from_the_argo_ui_notifies_and_neither_waits_for_a_run_nor_disturb
         name = lab.management.run("argo", "submit", *source, *given).stdout.strip()
         tried = Run(lab.management, name, lab.namespace).ended()
         assert (tried.phase, run.phase, holders()) == ("Failed", "Running", before)
-        assert ("✖ check storage" in lab.log(tried), "✔ notification" in lab.log(tried)) == (True, True)
+        assert "✖ check storage" in lab.log(tried)
+        assert "✔ notification" in lab.log(tried)
         assert [name in json.dumps(each) for each in received].count(True) == 1
         for command in ("status", "runs"):
             said = lab.management.workflows(command, "--site", str(lab.site), "-o", "json").stdout
-            assert (run.name in said, name in said) == (True, False), said
+            assert run.name in said, said
+            assert name not in said, said
         set_storage(lab, "ok")
         lab.finish(run)
-    assert (len(lab.seen.departures), run.name in lab.cli("report")) == (1, True)
+    assert len(lab.seen.departures) == 1
+    assert run.name in lab.cli("report")
 
 
 def test_pod_that_is_not_scheduled_or_not_admitted_fails_by_name(new_lab: NewLab) -> None:
@@ -184,16 +191,19 @@ def test_run_whose_talosctl_image_is_missing_fails_by_name(new_lab: NewLab) -> N
     run = lab.submit()
     assert "localhost/absent" in drill(lab, 3)["talosctl sidecar"]["seen"]
     lab.finish(run, 3)
-    assert ("talosctl sidecar" in run.message, "localhost/absent" in run.message) == (True, True)
+    assert "talosctl sidecar" in run.message
+    assert "localhost/absent" in run.message
 
 
 def test_storage_steps_are_tried_with_only_the_read_only_kubeconfig(new_lab: NewLab) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings={"storage": [{"kind": "rook", "disks": "wiped"}]})
     row = drill(lab, 3)["afterMachine storage-rook"]
-    assert (row["result"], row["next"].startswith("capi-rollout connect")) == ("bad", True), row
+    assert row["result"] == "bad", row
+    assert row["next"].startswith("capi-rollout connect"), row
 
     steps = Steps(lab.management, workflows.Site.load(lab.site))
     steps.store(KUBECONFIGS, (*profile_of(steps.entry).reads, *STEP_READS))
     row = drill(lab, 3)["afterMachine storage-rook"]  # the checks fail, as there is no Ceph
-    assert (row["result"], "keeps nothing on the 2 Nodes" in row["seen"]) == ("good", True), row
+    assert row["result"] == "good", row
+    assert "keeps nothing on the 2 Nodes" in row["seen"], row
     assert storage_secret(steps.entry.kind) not in lab.kubectl("get", "pods", "-o", "jsonpath={..spec.volumes}")

@@ -139,13 +139,16 @@ def test_printed_command_drops_a_failed_hook_once_and_keeps_the_replacement_open
     (command,) = re.findall(r"gate skip [^;]*? --since \S+Z", run.message)
     lab.cli(*command.split(), "--yes")
     record = lab.management.get("rolloutpermit", permit_name(CLUSTER), lab.namespace)["status"]["replacements"][old]
-    assert (record["pending"], "availableAt" in record) == ([], False)
+    assert record["pending"] == []
+    assert "availableAt" not in record
     again = lab.management.workflows(*command.split(), "--yes", "--site", str(lab.site))
-    assert (again.returncode, "no pending afterMachine hooks" in again.stderr) == (3, True)
+    assert again.returncode == 3
+    assert "no pending afterMachine hooks" in again.stderr
 
     run = lab.submit("workers")
     lab.finish(run)
-    assert (calls(lab, run), "soaks for 5s" in lab.log(run)) == ([], True)
+    assert calls(lab, run) == []
+    assert "soaks for 5s" in lab.log(run)
 
 
 @pytest.mark.deep

@@ -102,7 +102,9 @@ def test_brake_command_pauses_a_machine_whose_in_place_update_hangs(new_lab: New
         extension.seconds = math.inf
         commit(lab, 1)
         run = lab.submit("workers", "--workers-timeout", "10s").ended()
-        assert (run.exit, WAITING in run.message, "[in-place]" in lab.log(run)) == (4, True, True), run.message
+        assert run.exit == 4, run.message
+        assert WAITING in run.message, run.message
+        assert "[in-place]" in lab.log(run), run.message
         (hung,) = (each["metadata"]["uid"] for each in lab.seen.machines if is_updating(each))
 
         def wait_until_paused(status: str) -> None:

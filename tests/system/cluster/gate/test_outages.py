@@ -71,7 +71,8 @@ def test_permit_of_a_killed_pod_removes_nothing_after_it_has_expired(new_lab: Ne
 
     for pool, lab in labs.items():  # the next pod revokes the permit and grants a new one
         lab.until(runs[pool], "a departure", lambda lab=lab: lab.seen.departures)
-        assert (len(lab.seen.grants) > 1, lab.seen.violations()) == (True, [])
+        assert len(lab.seen.grants) > 1
+        assert lab.seen.violations() == []
 
 
 @pytest.mark.deep

@@ -125,7 +125,8 @@ def test_protected_pool_cannot_be_removed_from_a_cluster_topology_without_an_ove
     wait_for("the rejection on the Cluster", is_held, 60, 1)
     message = rejection(lab, *patch(op="remove", path=entry))
     lab.assert_held(5)
-    assert (f"removing {WEB} from the topology" in message, lab.seen.departures) == (True, [])
+    assert f"removing {WEB} from the topology" in message
+    assert lab.seen.departures == []
 
     run_its_command(lab, message)
     accept(lab, *patch(op="remove", path=entry))

@@ -45,7 +45,9 @@ def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new
     run = lab.submit("workers", "--repair-after", f"{DOWN_AFTER}s")
     lab.reported(run, "rebuilding")
     lab.assert_held(DOWN_AFTER + 10)
-    assert (lab.seen.grants, run.phase, needs_attention(lab)) == ([], "Running", True)
+    assert lab.seen.grants == []
+    assert run.phase == "Running"
+    assert needs_attention(lab) is True
 
     recovered = time.monotonic()
     set_storage(lab, "ok")
@@ -53,7 +55,8 @@ def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new
     assert lab.seen.grants[0].at - recovered >= STABLE
     assert lab.seen.violations() == []
     assert (lab.seen.departures[0].machine, lab.available(WEB, 1)) == (full, 2)
-    assert (lab.seen.replacements, needs_attention(lab)) == ({}, False)
+    assert lab.seen.replacements == {}
+    assert needs_attention(lab) is False
 
 
 @pytest.mark.deep
@@ -170,7 +173,9 @@ def test_run_completes_after_an_operator_closes_the_last_replacement(new_lab: Ne
     lab.until(run, "the failing check", lambda: "failing" in lab.seen.replacements[worker].get("waitingFor", ""))
     lab.cli("gate", "skip", "--replacement", worker, "--yes")
     lab.finish(run)
-    assert (lab.seen.violations(), lab.seen.replacements, needs_attention(lab)) == ([], {}, False)
+    assert lab.seen.violations() == []
+    assert lab.seen.replacements == {}
+    assert needs_attention(lab) is False
 
 
 @pytest.mark.deep

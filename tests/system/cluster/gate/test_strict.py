@@ -62,7 +62,9 @@ def test_scale_downs_of_a_topology_do_not_add_up(new_lab: NewLab, settings: Obje
 
     lab.finish(lab.submit("workers"))
     first, second = lab.seen.departures
-    assert (first.authority, second.authority, second.at - first.at >= SOAK) == ("permit", "permit", True)
+    assert first.authority == "permit"
+    assert second.authority == "permit"
+    assert second.at - first.at >= SOAK
 
 
 def test_pruned_cluster_and_namespace_stay_until_the_printed_commands_are_run(

@@ -55,7 +55,9 @@ def test_typo_in_a_talos_patch_removes_no_machine_and_the_corrected_patch_rolls_
     assert PLANTED not in plan.stdout + plan.stderr + published(lab)
     explained = lab.cli("explain")
     assert explained.startswith("The last run was refused: the Talos configuration is invalid.")
-    assert ("machine.instal" in explained, " submit --" in explained, PLANTED in explained) == (True, False, False)
+    assert "machine.instal" in explained
+    assert " submit --" not in explained
+    assert PLANTED not in explained
 
     run = commit(lab, "install")
     lab.until(run, "a new machine", lambda: set(lab.machines(CP)) - before, 400)

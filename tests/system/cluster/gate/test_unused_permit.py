@@ -47,7 +47,9 @@ def test_permit_left_unused_by_a_deleted_run_allows_no_removal_after_a_new_commi
     lab.management.api.delete_all("workflows", lab.namespace, label_selector="capi-rollout/cluster")
     lab.commit(2, WEB)
     lab.assert_held()
-    assert (lab.seen.departures, len(lab.seen.outstanding), version(WEB, 2) in lab.sets(WEB)) == ([], 1, False)
+    assert lab.seen.departures == []
+    assert len(lab.seen.outstanding) == 1
+    assert version(WEB, 2) not in lab.sets(WEB)
 
     wait_for(
         "the MachineSet, after the expiry", lambda: lab.wake_controllers() or version(WEB, 2) in lab.sets(WEB), 100, 5

@@ -81,4 +81,5 @@ def test_up_fails_when_provider_is_missing() -> None:
 
 def test_cluster_down_script_removes_the_kind_container_and_its_state_directory() -> None:
     typed("scripts/cluster down")
-    assert (docker.state(), KIND.exists()) == ("missing", False)
+    assert docker.state() == "missing"
+    assert not KIND.exists()

@@ -42,7 +42,9 @@ def test_rollout_waits_while_pod_disruption_budget_blocks_a_drain_and_then_finis
             wait_for("the pod's Node is being drained", lambda: node in lab.leaving())
             machines = lab.machines().keys()
             threading.Event().wait(BLOCKED)
-            assert (lab.machines().keys(), lab.leaving(), run.is_running) == (machines, [node], True)
+            assert lab.machines().keys() == machines
+            assert lab.leaving() == [node]
+            assert run.is_running is True
             explanation = lab.shell("capi-rollout explain")
             explanation.wait()
             lab.workload("scale", "deployment/app", "--replicas=2")

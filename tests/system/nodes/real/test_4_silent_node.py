@@ -60,7 +60,8 @@ def test_a_worker_that_dies_while_the_core_controller_is_down_holds_the_others_a
         wait_for("Kubernetes reports the Node", lambda: not holds(lab.workload.get(f"node/{dead}"), "Ready"))
         assert stale in explained(lab)
         assert holds(lab.machines()[dead], "Available")
-        assert (unrevoked(lab) - earlier, run.is_running) == (set(), True)
+        assert unrevoked(lab) - earlier == set()
+        assert run.is_running is True
 
     def follow_the_advice() -> list[str]:
         if not (leaving := lab.leaving()) and (mark := MARK.search(explained(lab))):

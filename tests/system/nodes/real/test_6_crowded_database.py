@@ -41,7 +41,9 @@ def test_the_worker_with_two_instances_is_held_before_its_deletion_and_the_advic
             # Cluster API may have chosen the other worker first.
             wait_for("no replacement is under way", lambda: has_two_workers(lab) and database.is_healthy(lab), 1800)
             threading.Event().wait(HELD)
-            assert (lab.leaving(), crowded_worker(lab), run.is_running) == ([], crowded, True)
+            assert lab.leaving() == []
+            assert crowded_worker(lab) == crowded
+            assert run.is_running is True
 
             explanation = lab.shell("capi-rollout explain")
             explanation.wait()

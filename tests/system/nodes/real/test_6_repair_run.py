@@ -60,7 +60,10 @@ def outage_of(lab: Lab) -> Iterator[Outage]:
         assert outage.removed() == set()
         yield outage
     assert outage.removed() == {replica}
-    assert (rows["rows"] > 0, rows["lost"], rows["fewest instances"], rows["instances"]) == (True, 0, 0, 2)
+    assert rows["rows"] > 0
+    assert rows["lost"] == 0
+    assert rows["fewest instances"] == 0
+    assert rows["instances"] == 2
 
 
 def test_a_repair_run_removes_only_the_named_one_of_two_workers_that_are_off(small_database: Lab) -> None:

@@ -61,7 +61,8 @@ def test_every_disk_is_wiped_and_one_that_rook_does_not_take_stops_the_rollout_u
         rook.type(restart)
         finish(rook, old)
     assert original.isdisjoint(rook.osds())
-    assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
+    assert objects["objects"] > 1000
+    assert objects["lost"] == 0
 
 
 @pytest.mark.timeout(10800)
@@ -75,7 +76,8 @@ def test_nine_wiped_successors_in_a_row_get_their_osds_unattended(rook: Rook) ->
             lab.change_workers(AWAIT_HOST)
             finish(rook, old)
             assert earlier.isdisjoint(rook.osds())
-    assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
+    assert objects["objects"] > 1000
+    assert objects["lost"] == 0
 
 
 def test_commit_whose_successor_gets_no_osd_is_reverted_with_the_printed_command(rook: Rook) -> None:
@@ -96,8 +98,10 @@ def test_commit_whose_successor_gets_no_osd_is_reverted_with_the_printed_command
         retry = re.search(f"submit .*--machine {successor}", explained.output)[0]
         assert lab.shell(f"capi-rollout {retry} --watch").wait() == 0
         assert rook.is_healthy()
-    assert (len(old.keys() & lab.machines("workers").keys()), successor in lab.machines()) == (2, False)
-    assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
+    assert len(old.keys() & lab.machines("workers").keys()) == 2
+    assert successor not in lab.machines()
+    assert objects["objects"] > 1000
+    assert objects["lost"] == 0
 
 
 def test_every_host_keeps_its_disk(rook: Rook) -> None:
@@ -109,4 +113,5 @@ def test_every_host_keeps_its_disk(rook: Rook) -> None:
         finish(rook, old)
     assert rook.osds() == original
     assert not any("noout" in each["state"] for each in rook.ceph("osd dump")["osds"])
-    assert (objects["objects"] > 1000, objects["lost"]) == (True, 0)
+    assert objects["objects"] > 1000
+    assert objects["lost"] == 0

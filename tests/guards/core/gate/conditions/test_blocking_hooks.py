@@ -56,7 +56,9 @@ def test_before_machine_hooks_run_again_once_their_result_is_stale_or_used(state
 
 def test_run_pages_and_offers_an_override_after_two_repeats():
     (wait,) = hooks_before(prepared(**EXHAUSTED), WORKER_POOL, removal(W_1))
-    assert (wait.rule, wait.key, wait.urgent) == ("hook", "w-1", True)
+    assert wait.rule == "hook"
+    assert wait.key == "w-1"
+    assert wait.urgent is True
     (override,) = wait.remedies
     assert "gate open" in override.command
     assert "--machine w-1" in override.command
@@ -65,7 +67,8 @@ def test_run_pages_and_offers_an_override_after_two_repeats():
 def test_page_offers_no_override_while_another_successor_is_unproven():
     poll = soaking(memory={"preparations": {"w-2": Preparation(7, HOOKS, ago(900), ago(0), **EXHAUSTED)}})
     (wait,) = hooks_before(poll, WORKER_POOL, removal(W_2))
-    assert (wait.urgent, wait.remedies) == (True, ())
+    assert wait.urgent is True
+    assert wait.remedies == ()
 
 
 @pytest.mark.parametrize("wait", [FAILING_CHECK, Wait("heartbeat", "a Node is silent", "0")])

@@ -83,7 +83,8 @@ def test_health_check_delays_the_rollout_until_it_has_passed_continuously_for_th
     reading: Reading | None, disturbed: datetime | None, wait: Wait | None, fails: bool
 ) -> None:
     found = check_wait(make_poll(checks={CEPH: reading}), CEPH, disturbed, "w-1")
-    assert (found, bool(found and is_failing(found))) == (wait, fails)
+    assert found == wait
+    assert bool(found and is_failing(found)) == fails
 
 
 def test_waiting_for_a_soak_is_never_treated_as_a_failing_health_check() -> None:

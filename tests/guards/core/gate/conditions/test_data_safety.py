@@ -170,7 +170,8 @@ def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, checks={CEPH: FAILING})
     (wait,) = health_checks(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
-    assert (wait.urgent, wait.remedies[-1].command) == (True, OVERRIDE.format("w-1"))
+    assert wait.urgent is True
+    assert wait.remedies[-1].command == OVERRIDE.format("w-1")
     assert wait.reason == (
         "it is broken, but check ceph does not pass, and the check does not set skipForRepair; "
         "this run did not see the check passing at the time when w-1 failed"
@@ -203,12 +204,10 @@ def test_failing_check_blocks_replacing_a_broken_machine_while_another_machine_i
 def test_run_suggests_a_way_out_if_a_failing_check_and_a_missing_worker_deadlock_the_upgrade() -> None:
     poll = make_poll(*BEHIND, W_2, W_3, pools=UPGRADING, checks={CEPH: FAILING})
     cycle, failing = health_checks(poll, UPGRADING[0], removal(CP_2))
-    assert (cycle.rule, cycle.key, cycle.remedies[-1].command, cycle.urgent) == (
-        "cycle",
-        "cp-2",
-        OVERRIDE.format("cp-2"),
-        True,
-    )
+    assert cycle.rule == "cycle"
+    assert cycle.key == "cp-2"
+    assert cycle.remedies[-1].command == OVERRIDE.format("cp-2")
+    assert cycle.urgent is True
     assert "while MachineDeployment homelab-workers lacks a machine" in cycle.reason
     assert "revert the control plane's version" in cycle.remedies[0].text
     assert failing.rule == "check"

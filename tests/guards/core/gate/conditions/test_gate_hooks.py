@@ -53,7 +53,8 @@ def control_plane(*records, **facts):
 @pytest.mark.parametrize(("phase", "serial"), [(START, False), (BEFORE, True), (AFTER, True), (END, False)])
 def test_per_machine_hooks_limit_the_run_to_one_replacement_at_a_time(phase, serial):
     poll = make_poll(**hooks(**{phase: ["one"]}), max_concurrent_unavailable=3)
-    assert (has_machine_hooks(poll, WORKERS_KEY), has_machine_hooks(poll, CP_KEY)) == (serial, False)
+    assert has_machine_hooks(poll, WORKERS_KEY) == serial
+    assert has_machine_hooks(poll, CP_KEY) is False
     assert most_open(poll) == (1 if serial else 3)
 
 

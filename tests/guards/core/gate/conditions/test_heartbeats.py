@@ -62,7 +62,9 @@ def test_fresh_heartbeats_and_an_unconnected_cluster_hold_nothing(poll: Poll) ->
 def test_anything_but_a_fresh_heartbeat_withholds_permits_and_success(poll, cause, needs_a_person) -> None:
     (wait,) = held(poll)
     assert (wait,) == heartbeats_to_succeed(poll)
-    assert (cause in wait.text, lacks_heartbeat(wait), wait.urgent) == (True, needs_a_person, False)
+    assert cause in wait.text
+    assert lacks_heartbeat(wait) == needs_a_person
+    assert wait.urgent is False
     assert (" patch secret " in wait.finding.advised) == needs_a_person
 
 

@@ -41,7 +41,10 @@ def test_replacement_starts_only_if_it_would_end_inside_the_window(windows, unti
 
 def test_run_is_suspended_until_the_window_opens_and_pages_nobody():
     (wait,) = waits("13:00 1h")
-    assert (wait.until, wait.key, wait.suspends, wait.urgent) == (after(HOUR), "2026-01-01T13:00", True, False)
+    assert wait.until == after(HOUR)
+    assert wait.key == "2026-01-01T13:00"
+    assert wait.suspends is True
+    assert wait.urgent is False
 
 
 @pytest.mark.parametrize(("checks", "minutes"), [("", 10), (CHECKS, 13)], ids=["no-check", "check"])
@@ -96,7 +99,9 @@ SLOW_HOOKS = {
 @pytest.mark.parametrize(("memory", "pages"), **cases(SLOW_HOOKS))
 def test_operator_is_paged_if_before_hooks_may_use_up_the_next_window_too(memory, pages):
     (wait,) = waits("11:00 1h", CHECKS, **memory)
-    assert (wait.urgent, "hooks have used up" in wait.reason, LENGTHEN in wait.remedies) == (pages, pages, pages)
+    assert wait.urgent == pages
+    assert ("hooks have used up" in wait.reason) == pages
+    assert (LENGTHEN in wait.remedies) == pages
 
 
 def test_remedies_for_too_short_windows_are_to_lengthen_them_or_to_discard_the_measurements():

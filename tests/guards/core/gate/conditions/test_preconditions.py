@@ -222,7 +222,8 @@ def test_watch_mode_preflight_refuses_a_skipped_minor_version_or_downgrade_and_p
 ):
     poll = versioned(versions, "34", enforce=False)
     result = preflight(replace(poll, snapshot=replace(poll.snapshot, gate=None)), LeaseState(), None, None)
-    assert (result.exit, bool(result.commands)) == (exit_code, bool(exit_code))
+    assert result.exit == exit_code
+    assert bool(result.commands) == bool(exit_code)
 
 
 def test_control_plane_that_is_exempt_from_the_gate_may_skip_a_minor_version():
@@ -372,7 +373,8 @@ def test_waiver_applies_only_to_the_precondition_rule_and_the_object_that_it_nam
 def test_waiving_a_failed_precondition_for_one_object_does_not_waive_it_for_other_objects():
     poll = probed(failed("w", name="a"), failed("w", name="b"), w=OLD, waive="missing-template/a")
     (only,) = reasons_not_to_start(poll)
-    assert (permitted(poll), "the cause of b" in only.text) == ([], True)
+    assert permitted(poll) == []
+    assert "the cause of b" in only.text
 
 
 VERSION_FAILURES = {
@@ -401,12 +403,14 @@ def test_run_waits_on_unknown_precondition_result_and_reports_it_as_not_checked(
     poll = probed(failed("w", rule, status=Status.UNKNOWN), w=OLD)
     hold = hold_of(poll, "w")
     assert (permitted(poll), dead_end(poll), hold.rule) == ([], None, rule)
-    assert ("not checked" in hold.text, "the cause of thing" in hold.text) == (True, True)
+    assert "not checked" in hold.text
+    assert "the cause of thing" in hold.text
 
 
 def test_precondition_that_failed_is_not_also_reported_as_unchecked():
     poll = probed(failed("w"), w=OLD)
-    assert ("not checked" in hold_of(poll, "w").text, list(not_checked(poll))) == (False, [])
+    assert "not checked" not in hold_of(poll, "w").text
+    assert list(not_checked(poll)) == []
 
 
 @pytest.mark.parametrize("rule", ["missing-secret", "talos-config"])
@@ -414,7 +418,8 @@ def test_skipped_precondition_is_reported_as_not_checked_and_blocks_no_permit(ru
     poll = probed(failed("w", rule, status=Status.SKIPPED), w=OLD)
     (only,) = not_checked(poll)
     assert (permitted(poll), reasons(poll), only.rule) == (["w-old"], [], rule)
-    assert ("not checked" in only.text, "the cause of thing" in only.text) == (True, True)
+    assert "not checked" in only.text
+    assert "the cause of thing" in only.text
 
 
 @pytest.mark.parametrize("evaluated", [{}, {Probe.REFERENCES: ()}], ids=["none", "one of two"])
@@ -432,7 +437,8 @@ def test_precondition_results_from_an_earlier_poll_are_too_old_to_grant_a_permit
 
 def test_permit_is_granted_without_waiting_for_preconditions_if_none_are_enabled():
     poll = make_poll(w=OLD)
-    assert (permitted(poll), are_current(poll)) == (["w-old"], True)
+    assert permitted(poll) == ["w-old"]
+    assert are_current(poll) is True
 
 
 def test_disabled_preconditions_are_reported_as_not_checked():

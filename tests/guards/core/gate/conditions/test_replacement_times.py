@@ -18,13 +18,15 @@ def durations(*seconds):
 def test_estimate_is_the_slowest_measured_replacement():
     poll = make_poll(memory={"replacement_times": {POOL: durations(100, 300, 200)}})
     found = estimate(poll, pool_of(poll, "w"))
-    assert (found.time, found.measured) == (timedelta(seconds=300), True)
+    assert found.time == timedelta(seconds=300)
+    assert found.measured is True
 
 
 def test_estimate_without_a_measurement_is_twice_the_time_from_creation_to_ready():
     poll = with_machine(make_poll(w="new"), "w-1", created_at=after(-500), ready_since=after(-300))
     found = estimate(poll, pool_of(poll, "w"))
-    assert (found.time, found.measured) == (timedelta(seconds=400), False)
+    assert found.time == timedelta(seconds=400)
+    assert found.measured is False
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [((1, 20, 10799), 20), ((0,), None), ((10800,), None)])

@@ -100,7 +100,9 @@ def test_removing_or_updating_a_machine_creates_a_replacement_record_or_updates_
 
 def test_machine_that_no_longer_shows_its_in_place_update_is_tracked_as_an_ordinary_replacement() -> None:
     record = only(make_poll(roster={WORKERS_KEY: "w-1@updating w-2 w-3"}))
-    assert (record.successor, record.in_place, record.was_ready) == ("w-1", False, True)
+    assert record.successor == "w-1"
+    assert record.in_place is False
+    assert record.was_ready is True
 
 
 @pytest.mark.parametrize(
@@ -180,7 +182,8 @@ def test_creation_time_and_host_assignment_decide_which_new_machine_replaces_a_r
     stored: Replacement, new: list[Machine], successor: str
 ) -> None:
     record = only(make_poll(*new, W_2, W_3, records=[stored], roster={WORKERS_KEY: "w-0@departing w-2 w-3"}))
-    assert (record.successor, record.scale_down and bool(successor)) == (successor, False)
+    assert record.successor == successor
+    assert (record.scale_down and bool(successor)) is False
 
 
 @pytest.mark.parametrize(("leaving", "successor"), [([deleting("w-0")], ""), ([], "w-4")])
@@ -314,7 +317,8 @@ def test_deleting_machine_that_has_lost_its_owner_is_not_recorded_as_gone_while_
 
 def test_machine_without_a_host_is_no_successor_in_a_pool_that_is_complete_without_it() -> None:
     record = only(make_poll(hostless("w-1"), W_2, W_3, pools=(CP_POOL, pool(WORKERS, replicas=2)), records=[vacant()]))
-    assert (record.successor, record.scale_down) == ("", True)
+    assert record.successor == ""
+    assert record.scale_down is True
 
 
 def test_with_after_machine_hooks_a_successor_is_available_only_from_the_poll_that_sees_it() -> None:
