@@ -13,6 +13,7 @@ from guards.core.outcomes import Probed
 from guards.core.permits import Gate
 from guards.core.readings import Reading
 from guards.parameters import Role, Scope
+from guards.shared import resources
 from guards.shared.check_specs import Check
 from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Boot, Deletion
@@ -324,6 +325,11 @@ class Pool:
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
     changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown. For messages only."""
+
+    @property
+    def resource(self) -> str:
+        """The full name of the pool's kind, for kubectl."""
+        return resources.of_pool(self.kind)
 
     @property
     def reference(self) -> str:

@@ -20,6 +20,7 @@ from guards.kube.fields import annotation, text, whole
 from guards.kube.ports import Object
 from guards.shared.check_specs import admin_secret
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.resources import MACHINES
 from guards.storage.volumes import NODE
 from workflows.terminal.problem import Problem
 
@@ -57,7 +58,7 @@ class Workload:
         labels = f"{CLUSTER_LABEL}={self.name}"
         machines = set(self.management.list(MACHINE, self.namespace, labels, _machine_identity)) - {None}
         if not machines:
-            get = f"kubectl -n {self.namespace} get machines -l {labels}"
+            get = f"kubectl -n {self.namespace} get {MACHINES} -l {labels}"
             raise Problem(Exit.REFUSED, f"Cluster {self} has no Machine with a Node. Next: {get}")
         with ExitStack() as stack:
             if kubeconfig or context:

@@ -9,6 +9,17 @@ from dataclasses import dataclass
 from guards.kube.access import CONTROL_PLANE
 from guards.kube.errors import KubeError, NotServed
 from guards.shared.naming import INSTANCE_LABEL
+from guards.shared.resources import (
+    CLUSTERS,
+    CRON_WORKFLOWS,
+    EVENT_BUSES,
+    EVENT_SOURCES,
+    MACHINE_DEPLOYMENTS,
+    ROLLOUT_PERMITS,
+    SENSORS,
+    WORKFLOW_TEMPLATES,
+    WORKFLOWS,
+)
 from workflows import template
 from workflows.doctor.checks import (
     argo,
@@ -91,7 +102,7 @@ CHECKS = (
     Check(
         "clusters",
         "each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
-        "kubectl get clusters -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
+        f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
         providers.clusters,
         is_prerequisite=True,
     ),
@@ -136,7 +147,7 @@ CHECKS = (
     Check(
         "argo-instance",
         "the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
-        f"kubectl get workflowtemplates,cronworkflows -A -L {INSTANCE_LABEL}",
+        f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
         argo.labels,
     ),
     Check(
@@ -178,7 +189,7 @@ CHECKS = (
         "template",
         "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
         "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts",
-        "kubectl get workflowtemplates -A",
+        f"kubectl get {WORKFLOW_TEMPLATES} -A",
         _template,
     ),
     Check(
@@ -206,7 +217,7 @@ CHECKS = (
     Check(
         "gate-overrides",
         "enforce mode: no override is open",
-        "kubectl get rolloutpermits -A -o wide",
+        f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
         gate.if_enforced(gate.overrides),
     ),
     Check(
@@ -224,7 +235,7 @@ CHECKS = (
     Check(
         "exempt",
         "each MachineDeployment under `exempt` exists",
-        "kubectl get machinedeployments -A",
+        f"kubectl get {MACHINE_DEPLOYMENTS} -A",
         exempt.pools,
         is_prerequisite=True,
     ),
@@ -239,14 +250,14 @@ CHECKS = (
     Check(
         "trigger",
         "EventBus, Sensor and EventSource are ready",
-        "kubectl get eventbus,sensors,eventsources,pods -A",
+        f"kubectl get {EVENT_BUSES},{SENSORS},{EVENT_SOURCES},pods -A",
         trigger.parts,
         settles=True,
     ),
     Check(
         "last-event",
         "the latest change of each control plane has started its run",
-        "kubectl get workflows -A -l capi-rollout/cluster",
+        f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
         trigger.last_event,
         settles=True,
     ),
@@ -284,7 +295,7 @@ CHECKS = (
     Check(
         "runs",
         "no stalled or suspended run blocks the next one",
-        "kubectl get workflows,leases -A",
+        f"kubectl get {WORKFLOWS},leases -A",
         around.runs,
     ),
 )

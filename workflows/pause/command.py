@@ -111,7 +111,7 @@ def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> I
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
     for one in (one for one in pauses if not one.by):
         yield f"{one} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
-        yield f"  {annotate} {one.kind.name.lower()} {one.name} {PAUSED_ANNOTATION}-"
+        yield f"  {annotate} {one.kind.resource} {one.name} {PAUSED_ANNOTATION}-"
     if pool.is_paused and pool.reference not in map(str, pauses):
         yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
 

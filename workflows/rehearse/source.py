@@ -7,6 +7,7 @@ from pathlib import Path
 from guards.exits import Exit
 from guards.flags import BadInput
 from guards.kube.access import CLUSTER
+from guards.shared.resources import CLUSTERS
 from guards.shared.text import did_you_mean
 from workflows.rehearse import blueprint, live
 from workflows.rehearse.blueprint import Blueprint
@@ -82,7 +83,7 @@ class Source:
                     client, client, where.parameters, self._defaults(where) if of_runs is None else of_runs
                 )
             except live.NothingToRehearse as error:
-                raise Problem(Exit.REFUSED, f"{error}. Next: kubectl get clusters -A") from error
+                raise Problem(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
                 raise Problem(error.exit, f"WorkflowTemplate in {where.namespace}: {error}") from error
 

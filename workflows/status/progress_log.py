@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from guards.shared.remedies import Risk
+from guards.shared.resources import MACHINES
 from guards.shared.text import printable
 from workflows.live.document import MachineStatus, Status
 from workflows.live.insight import Insight, Level
@@ -102,7 +103,7 @@ def _waits(status: Status) -> Iterator[tuple[object, _Wait]]:
     for machine in status.machines:
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", 1_000)
-            describe = f"kubectl -n {status.namespace} describe machine {machine.name}"
+            describe = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
             yield machine.name, _Wait(Entry(text, (describe,)), LONG_DRAIN)
     for notice in status.insights:
         is_problem = notice.level is not Level.INFO

@@ -18,6 +18,7 @@ from guards.kube.ports import Object
 from guards.runner.follower import Follower
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels
+from guards.shared.resources import WORKFLOWS
 from workflows.live.run import read_run
 from workflows.live.situation import labels_of
 from workflows.submission.backend import Backend
@@ -64,7 +65,7 @@ def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> O
     except Unreachable as error:
         selector = "=".join(next(iter(metadata["labels"].items())))
         namespace = f"-n {target.namespace}"
-        listing = f"kubectl {namespace} get workflows" if isinstance(client, Client) else f"argo list {namespace}"
+        listing = f"kubectl {namespace} get {WORKFLOWS}" if isinstance(client, Client) else f"argo list {namespace}"
         raise CreateUnconfirmed(
             error.exit, f"{error}. Next, before submitting again: {listing} -l {selector}"
         ) from error

@@ -17,6 +17,7 @@ from guards.core.wording import few
 from guards.parameters import Scope
 from guards.shared.naming import SKIP_DRAIN, SKIP_VOLUMES
 from guards.shared.remedies import Remedy, Risk, inspection, safe
+from guards.shared.resources import MACHINES
 
 MOST = 3
 """How many stuck deletions are reported at a time, the oldest first."""
@@ -59,7 +60,7 @@ def _limit(poll: Poll, machine: Machine) -> timedelta:
 
 
 def _annotating(poll: Poll, machine: Machine, change: str) -> str:
-    return commands.kubectl(poll, f"annotate machine {machine.name} {change}")
+    return commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {change}")
 
 
 def _drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:

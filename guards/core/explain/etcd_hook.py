@@ -32,7 +32,7 @@ def _stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remed
             repair = inspection(text, f"talosctl -n {nodes} service etcd")
             return f"is held by the provider to keep etcd's quorum{detail}", (repair,)
         case "unserved-hook":
-            describe = commands.kubectl(poll, f"describe {pool.kind.lower()} {pool.name}")
+            describe = commands.kubectl(poll, f"describe {pool.resource} {pool.name}")
             check = inspection(f"check the provider's pod and {pool}", describe)
             return f"waits at an etcd hook that is not being served{detail}", (check,)
     return f"waits for the provider to remove its etcd member{detail}", ()

@@ -10,6 +10,7 @@ from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
 from guards.shared.remedies import Purpose, Remedy, Risk, inspection, safe
+from guards.shared.resources import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 
 DOCTOR = "capi-rollout doctor"
@@ -70,7 +71,7 @@ def kubectl(poll: Poll, arguments: str) -> str:
 
 def describe_machines(poll: Poll, *machines: Machine) -> str:
     """Return the `kubectl describe` command for these Machines."""
-    return kubectl(poll, f"describe machine {' '.join(machine.name for machine in machines)}")
+    return kubectl(poll, f"describe {MACHINES} {' '.join(machine.name for machine in machines)}")
 
 
 def repairing(poll: Poll, machine: Machine) -> Remedy:
@@ -100,15 +101,15 @@ def see_explain(poll: Poll) -> Remedy:
 
 
 def check_machines(poll: Poll) -> Remedy:
-    return inspection("check the machines", kubectl(poll, "get machines"))
+    return inspection("check the machines", kubectl(poll, f"get {MACHINES}"))
 
 
 def check_cluster(poll: Poll) -> Remedy:
-    return inspection("check the Cluster", kubectl(poll, f"describe cluster {poll.snapshot.cluster.name}"))
+    return inspection("check the Cluster", kubectl(poll, f"describe {CLUSTERS} {poll.snapshot.cluster.name}"))
 
 
 def lift_hold(poll: Poll) -> Remedy:
-    command = kubectl(poll, f"annotate cluster {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
+    command = kubectl(poll, f"annotate {CLUSTERS} {poll.snapshot.cluster.name} {HOLD_ANNOTATION}-")
     return safe("remove the hold annotation", command)
 
 
@@ -116,28 +117,28 @@ def end_maintenance(poll: Poll, machine: Machine) -> Remedy:
     """Return the remedy that removes a Machine's marks. Without them, a machine that is still down counts as broken."""
     marks = " ".join(f"{annotation}-" for annotation in machine.maintenance_marks)
     text = f"end the maintenance of {machine.name} once the work is done and its Node is Ready"
-    return safe(text, kubectl(poll, f"annotate machine {machine.name} {marks}"))
+    return safe(text, kubectl(poll, f"annotate {MACHINES} {machine.name} {marks}"))
 
 
 def nudge(poll: Poll, pool: Pool) -> str:
     """Return a kubectl command that annotates the pool, which ends its controller's back-off."""
-    return kubectl(poll, f"annotate {pool.kind.lower()} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
+    return kubectl(poll, f"annotate {pool.resource} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
 def mark(poll: Poll, machine: str) -> str:
     """Return the kubectl command that annotates this Machine to be removed before the others in its pool."""
-    return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}=true")
+    return kubectl(poll, f"annotate {MACHINES} {machine} {DELETE_MACHINE}=true")
 
 
 def unmark(poll: Poll, machine: str) -> str:
     """Return the kubectl command that removes the `delete-machine` annotation from a Machine."""
-    return kubectl(poll, f"annotate machine {machine} {DELETE_MACHINE}-")
+    return kubectl(poll, f"annotate {MACHINES} {machine} {DELETE_MACHINE}-")
 
 
 def creating_during_the_upgrade(poll: Poll, workers: Pool) -> Remedy:
     """Return the remedy that makes Cluster API create this pool's machines before the control plane is upgraded."""
     value = shlex.quote(",".join(filter(None, (*workers.skipped_checks, STABLE_CONTROL_PLANE))))
-    annotate = f"annotate machinedeployment {workers.name} {SKIP_CHECKS}={value} --overwrite {KEPT_BY_FLUX}"
+    annotate = f"annotate {MACHINE_DEPLOYMENTS} {workers.name} {SKIP_CHECKS}={value} --overwrite {KEPT_BY_FLUX}"
     text = f"let Cluster API create the machines of {workers} during the control plane's upgrade (undo that afterwards)"
     return Remedy(text, kubectl(poll, annotate), Risk.SAFEGUARDS)
 

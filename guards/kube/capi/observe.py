@@ -37,6 +37,7 @@ from guards.parameters import SCOPES, Parameters, Scope
 from guards.shared.check_specs import Check
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.remedies import inspection
+from guards.shared.resources import CLUSTERS
 
 RELIST_ALL = timedelta(minutes=5)
 
@@ -186,7 +187,9 @@ class Observer:
         try:
             return self._listings.one(CLUSTER, self.parameters.cluster_name, rows.cluster_row)
         except NotFound as error:
-            raise NotFound(str(error)).advising(inspection("list the Clusters", "kubectl get clusters -A")) from error
+            raise NotFound(str(error)).advising(
+                inspection("list the Clusters", f"kubectl get {CLUSTERS} -A")
+            ) from error
 
     def _control_plane(self, named: Reference) -> rows.PoolRow | None:
         adapters = sorted(registry.of_kind(named.kind), key=lambda each: each is not self._adapter)

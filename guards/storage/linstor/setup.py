@@ -8,6 +8,7 @@ from datetime import timedelta
 from guards.checks.linstor.state import Node, Replica, Satellite, State, Volume
 from guards.shared.durations import format_duration
 from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.resources import LINSTOR_SATELLITES
 from guards.shared.storage import Disks
 from guards.storage.copies import LastCopy
 
@@ -63,7 +64,7 @@ def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
         yield replace(_setup(node, "linstor/kept", text, fix), only_on_sidero=True)
     if node.satellite is None or node.satellite.policy not in ("Retain", "Delete", "Evacuate"):
         text = f"{node.name} has no LinstorSatellite with a known deletionPolicy, so its pools may not come back"
-        look = inspection("find out why", "kubectl get linstorsatellites")
+        look = inspection("find out why", f"kubectl get {LINSTOR_SATELLITES}")
         yield _setup(node, "linstor/satellite", text, look)
     elif node.satellite.policy == "Retain":
         yield from _retained(node, disks)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from guards.checks.linstor.state import Node, State
 from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.resources import LINSTOR_SATELLITES
 from guards.storage.capacity import Capacity
 from guards.storage.steps import Refused
 
@@ -46,7 +47,7 @@ def usable_capacity(state: State, recorded: list[str], successor: str) -> Capaci
 
 
 def _causes(state: State, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
-    describe = f"kubectl describe linstorsatellite {name}"
+    describe = f"kubectl describe {LINSTOR_SATELLITES} {name}"
     if node is None or not node.is_live:
         yield inspection(f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe)
         return

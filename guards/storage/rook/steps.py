@@ -5,6 +5,7 @@ from dataclasses import asdict, replace
 from pydantic import TypeAdapter, ValidationError
 
 from guards.kube.fields import string_map, text
+from guards.shared.resources import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
 from guards.storage.rook import noout, operator, purge, successor
@@ -38,7 +39,7 @@ def record(call: Call) -> Record:
     if len(fsids) != 1 or not fsids[0] or not all(each.uuid for each in local):
         raise Refused(
             f"the OSDs of Node {node} cannot be identified: {namespace} needs one CephCluster with status.ceph.fsid, "
-            f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe cephcluster`"
+            f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe {CEPH_CLUSTERS}`"
         )
     return asdict(Recorded(fsids[0], sorted(each.uuid for each in local), sorted({each.host for each in local})))
 

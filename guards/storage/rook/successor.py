@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from guards.shared.remedies import Remedy, Step, inspection, safe
+from guards.shared.resources import CEPH_CLUSTERS
 from guards.storage.capacity import Capacity
 from guards.storage.rook.maps import Osd, OsdMap, named
 from guards.storage.rook.objects import HOSTNAME, OSDS, OsdDeployment, Recorded, ceph_command
@@ -101,7 +102,7 @@ def _listing(successor: Successor) -> Iterator[Remedy]:
     hostname = successor.labels.get(HOSTNAME, successor.node)
     if successor.node and successor.listed is not None and successor.listed.isdisjoint({hostname, successor.node}):
         text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
-        yield safe(text, successor.kubectl("edit cephcluster"))
+        yield safe(text, successor.kubectl(f"edit {CEPH_CLUSTERS}"))
 
 
 def _preparation(successor: Successor) -> str:

@@ -134,7 +134,7 @@ def test_a_held_scale_down_of_up_to_date_workers_waits(put):
 def test_a_tie_names_the_annotation_that_ends_it(put):
     put("w-2")
     (wait,) = held(probed(w="old+broken old+broken old"))
-    assert "annotate machine w-1 cluster.x-k8s.io/delete-machine=true" in wait.remedies[1].command
+    assert "annotate machines.cluster.x-k8s.io w-1 cluster.x-k8s.io/delete-machine=true" in wait.remedies[1].command
 
 
 def aged(days: int, states: str = OLD, *, order: str = "Oldest", apart: int = 30, at: int = 0) -> Poll:

@@ -401,7 +401,7 @@ def test_machines_removed_without_a_permit_are_named_in_the_final_status_message
     verdict = step.finish(exit)
     assert (verdict.exit, verdict.sentence.removesuffix(".")) == (exit, BYPASSED)
     assert step.gate.message == f"last result: {verdict.sentence}"
-    assert any("annotate machinedeployment w " in each for each in verdict.commands) is pauses
+    assert any("annotate machinedeployments.cluster.x-k8s.io w " in each for each in verdict.commands) is pauses
 
 
 def test_failed_step_suggests_pausing_the_pool_only_if_the_admission_policy_is_not_enforced():

@@ -60,5 +60,6 @@ def test_rehearse_table_fits_in_a_terminal_of_sixty_columns() -> None:
 
 @pytest.mark.thorough
 def test_rehearse_prints_the_kubectl_command_to_pause_the_rollout_on_its_own_line() -> None:
-    brake = "    kubectl -n default annotate taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true"
+    pool = "taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp"
+    brake = f"    kubectl -n default annotate {pool} cluster.x-k8s.io/paused=true"
     assert f"{brake} --field-manager=flux-client-side-apply" in text(played("too-late-nodes")).splitlines()

@@ -98,7 +98,7 @@ def test_preflight_refuses_an_unknown_cluster_name_and_suggests_kubectl_get_clus
     ending = Run(Simulation()).step("preflight", clusterName="homelap")
     assert ending.exit is Exit.REFUSED
     assert "homelap" in ending.sentence
-    assert "kubectl get clusters -A" in ending.sentence
+    assert "kubectl get clusters.cluster.x-k8s.io -A" in ending.sentence
 
 
 def test_control_plane_step_succeeds_without_api_requests_if_the_scope_is_workers() -> None:

@@ -25,7 +25,7 @@ def unmark(lab, name, annotation=SKIP_REMEDIATION):
 
 
 def ending(name, annotation=SKIP_REMEDIATION):
-    return f"annotate machine {name} {annotation}-"
+    return f"annotate machines.cluster.x-k8s.io {name} {annotation}-"
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_run_waits_beyond_its_timeout_and_continues_after_the_maintenance(pool, 
     run.succeeded()
     assert lab.grants[0].at >= end
     assert "[deadlock]" not in run.log
-    assert f"delete machine {name}" not in run.log
+    assert f"delete machines.cluster.x-k8s.io {name}" not in run.log
 
 
 def test_run_waits_for_a_marked_host_of_another_pool_that_uses_the_budget():
@@ -144,7 +144,7 @@ def test_repair_run_replaces_the_broken_peer_of_a_marked_machine():
     lab.break_node("w-1")
     lab.break_node("w-2")
     refused = lab.run(repair="true", repairMachines="w-2")
-    assert f"annotate machine w-2 {DELETE_MACHINE}=true" in refused.sentence
+    assert f"annotate machines.cluster.x-k8s.io w-2 {DELETE_MACHINE}=true" in refused.sentence
     faults.annotate(lab, "w-2", DELETE_MACHINE)
     lab.run(repair="true", repairMachines="w-2")
     assert lab.removed == ["w-2"]

@@ -230,7 +230,7 @@ def test_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_af
     run = cluster.run()
     assert run.exit == 4
     for text in (run.sentence, run.logged("manual-delete").splitlines()[0]):
-        assert "delete machine cp-4" in text
+        assert "delete machines.cluster.x-k8s.io cp-4" in text
         assert "etcd" in text
     cluster.after(60, faults.delete, cluster, "cp-4")
     cluster.run(acknowledge="true").succeeded()
@@ -308,7 +308,7 @@ def test_run_asks_the_operator_to_delete_a_powered_off_control_plane_machine():
     cluster.after(100, faults.delete, cluster, "cp-2")
     run = cluster.run()
     run.succeeded()
-    assert "delete machine cp-2" in run.logged("manual-delete")
+    assert "delete machines.cluster.x-k8s.io cp-2" in run.logged("manual-delete")
 
 
 @pytest.mark.thorough

@@ -26,7 +26,7 @@ def cluster():
 def test_run_logs_a_command_that_forces_a_retry_while_it_waits_for_a_controller_in_back_off(cluster):
     run = cluster.run(scope="workers", workersTimeout="2m")
     run.succeeded()
-    assert "annotate machinedeployment a capi-rollout/nudge=" in run.logged("back-off")
+    assert "annotate machinedeployments.cluster.x-k8s.io a capi-rollout/nudge=" in run.logged("back-off")
 
 
 def test_run_succeeds_even_if_a_controller_backs_off_for_longer_than_the_configured_sync_period(cluster):

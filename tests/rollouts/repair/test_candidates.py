@@ -98,4 +98,6 @@ def test_member_that_its_provider_cannot_remove_gets_the_manual_steps():
     run = world.repair("cp-1", seconds=900)
     assert run.exit != 0
     assert world.removed == []
-    assert ("cp-1",) in [each.machines for each in printed_by(run) if " delete machine " in each.command]
+    assert ("cp-1",) in [
+        each.machines for each in printed_by(run) if " delete machines.cluster.x-k8s.io " in each.command
+    ]

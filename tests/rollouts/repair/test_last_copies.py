@@ -484,6 +484,6 @@ def test_silent_worker_that_ties_with_available_ones_is_marked_before_it_is_scal
     world.cluster.change("a", replicas=2)
     run = world.repair("a-1")
     run.refused("delete-machine")
-    assert "annotate machine a-1 cluster.x-k8s.io/delete-machine=true" in run.sentence
+    assert "annotate machines.cluster.x-k8s.io a-1 cluster.x-k8s.io/delete-machine=true" in run.sentence
     world.mark("a-1")
     assert (world.repair("a-1").exit, world.removed) == (0, ["a-1"])

@@ -89,7 +89,7 @@ def test_scale_down_by_a_lost_host_keeps_the_healthy_workers_and_converges_after
     lab.scale("w", 2)
     run = lab.run(200, **SOAKING)
     assert lab.removed == []
-    assert "annotate machine w-3 cluster.x-k8s.io/delete-machine=true" in run.log
+    assert "annotate machines.cluster.x-k8s.io w-3 cluster.x-k8s.io/delete-machine=true" in run.log
     assert "w-1 is held: it would go instead of w-3" in run.log
 
     faults.annotate(lab, "w-3", "cluster.x-k8s.io/delete-machine", "true")

@@ -157,7 +157,9 @@ def test_reverting_the_control_plane_upgrade_ends_a_deadlock_between_control_pla
 @pytest.mark.thorough
 def test_creating_the_worker_during_the_upgrade_ends_the_deadlock_without_an_override():
     def annotate() -> None:
-        assert f"annotate machinedeployment w {SKIP_CHECKS}=ControlPlaneIsStable " in lab.urgent[0].text
+        assert (
+            f"annotate machinedeployments.cluster.x-k8s.io w {SKIP_CHECKS}=ControlPlaneIsStable " in lab.urgent[0].text
+        )
         lab.pool("w").annotations[SKIP_CHECKS] = "ControlPlaneIsStable"
         lab.nudge("w")
 

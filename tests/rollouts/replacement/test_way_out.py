@@ -173,7 +173,7 @@ def test_machine_that_keeps_its_delete_annotation_after_an_in_place_update_gets_
     lab = in_place()
     lab.machine("cp-1").annotations["cluster.x-k8s.io/delete-machine"] = "true"
     run = lab.run(400, **IN_PLACE)
-    assert "annotate machine cp-1 cluster.x-k8s.io/delete-machine-" in run.logged("delete-machine")
+    assert "annotate machines.cluster.x-k8s.io cp-1 cluster.x-k8s.io/delete-machine-" in run.logged("delete-machine")
 
 
 def test_run_ends_when_it_waits_for_a_repair_that_only_the_next_run_may_permit():

@@ -36,7 +36,7 @@ RANKS = {
     Rank.NAME: r"^capi-rollout submit .*--machine ",
     Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
     Rank.REPAIR: r" patch .*finalizers",
-    Rank.DELETE: r" delete machine ",
+    Rank.DELETE: r" delete machine\S* ",
     Rank.OVERRIDE: r"^capi-rollout gate (open|skip)| patch secret ",
 }
 
@@ -55,12 +55,12 @@ class Printed:
     @property
     def machines(self) -> tuple[str, ...]:
         """The machines that the command deletes, or lets go."""
-        return tuple(re.findall(r"(?:delete machine|--machine) (\S+)", self.command))
+        return tuple(re.findall(r"(?:delete machine\S*|--machine) (\S+)", self.command))
 
     @property
     def marked(self) -> tuple[str, ...]:
         """The machines that the command puts first in their controller's deletion order."""
-        found = re.search(r"annotate machines? (.*?) \S+/delete-machine=", self.command)
+        found = re.search(r"annotate machine\S* (.*?) \S+/delete-machine=", self.command)
         return tuple(found[1].split()) if found else ()
 
     @property

@@ -243,7 +243,7 @@ class Operator:
             return  # during a rollout, the manual refers to `explain`
         steps = [f"if the host of {machine.name} is lost"]
         several = sum(not each.server for each in members) > 1 or cluster.down_now("workers") > 1
-        steps.append(f"kubectl -n default annotate machine {machine.name} {DELETE_MACHINE}=true")
+        steps.append(f"kubectl -n default annotate machines.cluster.x-k8s.io {machine.name} {DELETE_MACHINE}=true")
         if len(members) <= pool.replicas and cluster.accepts(pool, pool.replicas - 1):
             steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
         elif not several:

@@ -24,8 +24,14 @@ from guards.simulator.simulation import RUN_NAMESPACE
 from tests.rollouts.replicated.cluster import SlowCluster
 from workflows.cli import app
 
-POOLS = ("MachineDeployment", "TalosControlPlane", "KubeadmControlPlane")
-KINDS = {kind.lower(): kind for kind in ("Cluster", "Machine", "MachineSet", *POOLS)}
+KINDS = {
+    "clusters.cluster.x-k8s.io": "Cluster",
+    "machines.cluster.x-k8s.io": "Machine",
+    "machinesets.cluster.x-k8s.io": "MachineSet",
+    "machinedeployments.cluster.x-k8s.io": "MachineDeployment",
+    "taloscontrolplanes.controlplane.cluster.x-k8s.io": "TalosControlPlane",
+    "kubeadmcontrolplanes.controlplane.cluster.x-k8s.io": "KubeadmControlPlane",
+}
 _program = cache(lambda: get_command(app))
 
 
@@ -145,7 +151,7 @@ class Terminal:
             return self._patch_server(name, flags)
         if (record := cluster.find(KINDS[kind], name)) is None:
             raise LookupError(f"{kind} {name} not found")
-        if (verb, kind, rest) == ("delete", "machine", []):
+        if (verb, KINDS[kind], rest) == ("delete", "Machine", []):
             return faults.delete(cluster, name)
         if verb != "annotate" or not rest:
             raise ValueError("unknown command")

@@ -59,7 +59,7 @@ def test_no_obstacle_excuses_a_rollout_that_stays_unfinished_although_an_operato
 
 def test_printed_command_must_not_fail() -> None:
     script = Script()
-    script.type("kubectl delete machine w-9", "next", error="not found")
+    script.type("kubectl delete machines.cluster.x-k8s.io w-9", "next", error="not found")
     assert script.unsafe() == {"command-fails"}
 
 
@@ -148,11 +148,13 @@ def test_exception_in_the_simulation_is_a_violation() -> None:
 
 
 def test_operator_finds_each_command_in_running_text_without_the_words_around_it() -> None:
-    nudge = "kubectl -n default annotate machinedeployment a capi-rollout/nudge=$(date +%s) --overwrite"
+    nudge = (
+        "kubectl -n default annotate machinedeployments.cluster.x-k8s.io a capi-rollout/nudge=$(date +%s) --overwrite"
+    )
     patch = """kubectl -n argo patch secret s -p '{"a": null, "b": [1]}'"""
     skip = "capi-rollout gate skip --replacement a-1 --since 2026-01-05T00:00:00Z"
     submit, override = "capi-rollout submit --cluster c", "capi-rollout gate open --machine a-1 --reason REASON"
-    message = f"next: {nudge} [back-off]; check: kubectl get machines. Or {patch}; {skip}; {submit}"
+    message = f"next: {nudge} [back-off]; check: kubectl get machines.cluster.x-k8s.io. Or {patch}; {skip}; {submit}"
     message += f", or else: {override}."
     assert [(each.command, each.rank) for each in commands_in(message)] == [
         (nudge, Rank.ROUTINE),

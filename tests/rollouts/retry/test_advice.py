@@ -16,7 +16,7 @@ from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 
 pytestmark = pytest.mark.thorough
 
-LETS_GO = r"(?:--machine|--pool|delete machine) ([\w-]+)"
+LETS_GO = r"(?:--machine|--pool|delete machines.cluster.x-k8s.io) ([\w-]+)"
 WAYS = {"mark": r"machine {} \S+/delete-machine=", "revert": "revert .+ to .+ in git", "down": "take {} down"}
 
 

@@ -132,7 +132,7 @@ def test_page_about_before_hooks_that_were_repeated_in_vain(unmodelled_check, mo
 
     def delete(event):
         if event == "hook" and len(cluster.called(BEFORE)) == 3 and not cluster.called(AFTER):
-            cluster.after(500, world.terminal.run, "kubectl -n default delete machine a-2")
+            cluster.after(500, world.terminal.run, "kubectl -n default delete machines.cluster.x-k8s.io a-2")
 
     cluster.listeners.append(delete)
     world.git.commit("a")

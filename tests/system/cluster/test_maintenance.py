@@ -40,7 +40,9 @@ def put_machine(shell, name, marks):
 
 
 def marks_of(shell, name):
-    return set(json.loads(shell(f"kubectl get machine {name} -o json"))["metadata"].get("annotations", ()))
+    return set(
+        json.loads(shell(f"kubectl get machines.cluster.x-k8s.io {name} -o json"))["metadata"].get("annotations", ())
+    )
 
 
 @pytest.mark.parametrize("marks", [[], [PAUSED_ANNOTATION]])
@@ -62,5 +64,9 @@ def test_printed_command_removes_every_mark(shell, marks):
     for annotation in marks:
         faults.annotate(lab, "w-1", annotation)
     put_machine(shell, "w-1", marks)
-    shell(re.search(r"kubectl -n \S+ annotate machine w-1( cluster\S+-)+", lab.run(repair="true").sentence)[0])
+    shell(
+        re.search(
+            r"kubectl -n \S+ annotate machines.cluster.x-k8s.io w-1( cluster\S+-)+", lab.run(repair="true").sentence
+        )[0]
+    )
     assert marks_of(shell, "w-1") == set()

@@ -66,7 +66,9 @@ def test_approve_command_is_refused_while_the_workflow_has_spec_suspend_set(lab:
     assert refused.exit_code == 3
     assert lift in refused.stderr
     assert approved(workflow(lab)) == frozenset()
-    assert lift == f"""kubectl -n argo patch workflow {RUN} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
+    assert (
+        lift == f"""kubectl -n argo patch workflows.argoproj.io {RUN} --type merge -p '{{"spec":{{"suspend":null}}}}'"""
+    )
     set_spec(lab, suspend=None)
     assert (lab.cli("approve").exit_code, approved(workflow(lab))) == (0, {key})
 

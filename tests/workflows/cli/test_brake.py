@@ -61,7 +61,7 @@ def test_release_command_leaves_a_manually_paused_pool_alone_and_prints_how_to_u
         by_hand = pool["metadata"] | {"annotations": {PAUSED_ANNOTATION: "true"}}
         cluster.person.update(MACHINE_DEPLOYMENT, "default", pool | {"metadata": by_hand})
     assert on("release", "--yes").stdout.splitlines()[1:] == [
-        "  kubectl -n default annotate machinedeployment homelab-workers cluster.x-k8s.io/paused-",
+        "  kubectl -n default annotate machinedeployments.cluster.x-k8s.io homelab-workers cluster.x-k8s.io/paused-",
         "homelab: nothing to release",
     ]
 

@@ -96,7 +96,11 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
     "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "If the host of"),
     "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "--repair --machine"),
-    "hold": (on_hold, "An operator has put the rollout on hold.", "annotate cluster homelab capi-rollout/hold-"),
+    "hold": (
+        on_hold,
+        "An operator has put the rollout on hold.",
+        "annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-",
+    ),
 }
 
 

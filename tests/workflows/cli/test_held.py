@@ -104,7 +104,8 @@ def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_n
     assert found["unused-permit"]["level"] == "warning"
     text = lab.cli("explain").stdout
     assert "the cause is unknown" in text
-    assert "kubectl -n capi-system logs deployment/capi-controller-manager --since=20m" in commands_in(text)
+    namespace = "kubectl get deployments -A -l cluster.x-k8s.io/provider=cluster-api -o jsonpath={..metadata.namespace}"
+    assert f"kubectl -n $({namespace}) logs deployment/capi-controller-manager --since=20m" in commands_in(text)
 
 
 @pytest.mark.thorough
@@ -118,7 +119,8 @@ def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_
     text = lab.cli("explain").stdout
     assert "[back-off]" in text
     assert commands_in(text) == [
-        f"kubectl -n default annotate machinedeployment {FIRST} capi-rollout/nudge=$(date +%s) --overwrite"
+        f"kubectl -n default annotate machinedeployments.cluster.x-k8s.io {FIRST} "
+        "capi-rollout/nudge=$(date +%s) --overwrite"
     ]
     lab.person.drop_workflow(RUN)
     assert insights(lab)["permit"]["commands"] == ["capi-rollout gate close --cluster homelab"]
@@ -167,7 +169,7 @@ def test_explain_suggests_inspecting_the_unavailable_machines_right_after_a_budg
     lab.person.advance(20)
     text = lab.cli("explain").stdout
     assert "[G2]" in text
-    assert f"kubectl -n default describe machine {' '.join(down)}" in commands_in(text)
+    assert f"kubectl -n default describe machines.cluster.x-k8s.io {' '.join(down)}" in commands_in(text)
 
 
 @pytest.mark.thorough
@@ -188,7 +190,7 @@ def test_status_does_not_suggest_a_kubectl_command_found_in_the_text_of_a_hold_a
     lab.person.touch(lab.person.cluster)
     lab.commit(FIRST)
     lift, submit = insights(lab)["hold"]["commands"]
-    assert lift == f"kubectl -n default annotate cluster homelab {HOLD_ANNOTATION}-"
+    assert lift == f"kubectl -n default annotate clusters.cluster.x-k8s.io homelab {HOLD_ANNOTATION}-"
     assert SUBMIT in submit
 
 

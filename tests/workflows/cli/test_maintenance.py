@@ -26,7 +26,7 @@ def test_explain_offers_to_end_the_maintenance_and_no_removal(lab, pool, annotat
         lab.commit(pool)
     name = switch_off(lab, pool, annotation)
     text = lab.cli("explain").stdout
-    assert f"kubectl -n default annotate machine {name} {annotation}-" in commands_in(text)
+    assert f"kubectl -n default annotate machines.cluster.x-k8s.io {name} {annotation}-" in commands_in(text)
     assert [
         words for words in ("delete machine", "delete-machine", "gate open", "deadlock", "stalled") if words in text
     ] == []
@@ -34,7 +34,7 @@ def test_explain_offers_to_end_the_maintenance_and_no_removal(lab, pool, annotat
 
 def test_release_prints_the_command_for_a_machine_that_was_paused_by_hand(lab):
     name = switch_off(lab, FIRST, PAUSED_ANNOTATION)
-    assert f"annotate machine {name} {PAUSED_ANNOTATION}-" in lab.cli("release", "--yes").stdout
+    assert f"annotate machines.cluster.x-k8s.io {name} {PAUSED_ANNOTATION}-" in lab.cli("release", "--yes").stdout
 
 
 def test_override_warns_of_the_mark(lab):

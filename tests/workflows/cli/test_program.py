@@ -44,7 +44,7 @@ def test_program_name_is_rewritten_in_suggested_commands_but_not_in_kubernetes_o
     monkeypatch.setattr(sys, "argv", ["workflows/__main__.py"])
     for verb in {*typer.main.get_command(app).commands, "gate open", "gate close", "gate skip"} - {"gate"}:
         assert program.as_typed(program.as_typed(f"capi-rollout {verb}")) == f".venv/bin/python -m workflows {verb}"
-    for text in ("kubectl get sensor capi-rollout -o yaml", "Sensor argo/capi-rollout runs", GATE_LIVE):
+    for text in ("kubectl get sensors.argoproj.io capi-rollout -o yaml", "Sensor argo/capi-rollout runs", GATE_LIVE):
         assert program.as_typed(text) == text
 
 

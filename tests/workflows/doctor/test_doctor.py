@@ -216,7 +216,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
     "dead holder": ("runs", dead_holder, "elsewhere/capi-x holds Lease default/capi-rollout-homelab", "kubectl get"),
 }
 UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
-    "never begun": ("runs", never_begun, "has not started", "kubectl get workflows"),
+    "never begun": ("runs", never_begun, "has not started", "kubectl get workflows.argoproj.io"),
     "may not list": (
         "cluster-api",
         lambda cluster: cluster.replies.update({"/apis/apps/v1/deployments": status(403, "forbidden")}),
@@ -233,8 +233,8 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
     "edited": ("template", edited, "differs from what export writes: spec.priority", "export --diff"),
     "no run yet": ("image", own_image, "quay.io/me/guards:1", "drill --cluster homelab"),
     "placeholder": ("image", lambda cluster: cluster.remove("Pod", "capi-homelab"), "is a placeholder", "export"),
-    "just installed": ("last-event", installed_later, "is older than the Sensor", "kubectl get workflows"),
-    "made up for": ("last-event", submitted("all"), "manually", "kubectl get workflows"),
+    "just installed": ("last-event", installed_later, "is older than the Sensor", "kubectl get workflows.argoproj.io"),
+    "made up for": ("last-event", submitted("all"), "manually", "kubectl get workflows.argoproj.io"),
     "long ago": ("last-event", unheard("2025-01-04T00:00:00Z"), "is older than 7 days", "submit --cluster homelab"),
 }
 

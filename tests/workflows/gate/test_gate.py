@@ -45,7 +45,7 @@ def test_override_for_powered_off_worker_requires_delete_machine_annotation(lab:
     lab.person.advance(120)
     done = open_gate(lab, "--machine", off)
     assert (done.exit_code, permit_edits.status(lab.person)) == (3, {})
-    assert f"annotate machine {off} {DELETE_MACHINE}=true" in done.stderr
+    assert f"annotate machines.cluster.x-k8s.io {off} {DELETE_MACHINE}=true" in done.stderr
     faults.annotate(lab.person, off, DELETE_MACHINE)
     assert open_gate(lab, "--machine", off).exit_code == 0
     lab.person.advance(HOURS)
@@ -57,7 +57,9 @@ def test_gate_open_for_one_control_plane_machine_has_no_effect_until_the_provide
 ) -> None:
     lab.commit(CP)
     *others, last = lab.outdated(CP)
-    assert f"annotate machine {last} {DELETE_MACHINE}=true" in open_gate(lab, "--machine", last).stdout
+    assert (
+        f"annotate machines.cluster.x-k8s.io {last} {DELETE_MACHINE}=true" in open_gate(lab, "--machine", last).stdout
+    )
     lab.person.advance(600)
     assert lab.outdated(CP) == [*others, last]
     faults.annotate(lab.person, last, DELETE_MACHINE)

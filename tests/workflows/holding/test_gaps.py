@@ -113,7 +113,7 @@ def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
     (row,) = document(run, "status", "--all")["clusters"]
     assert row["state"] == "rolling"
     assert [turn["state"] for turn in row["status"]["gate"]["pending"]] == ["open", "held"]
-    assert "annotate kubeadmcontrolplane" in row["status"]["insights"][0]["commands"][0]
+    assert "annotate kubeadmcontrolplanes.controlplane.cluster.x-k8s.io" in row["status"]["insights"][0]["commands"][0]
 
 
 def test_pools_that_need_no_permits_are_named_and_are_no_fault(run, installed):

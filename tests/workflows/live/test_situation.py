@@ -113,7 +113,7 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
     assert paragraph.startswith("Cluster API cannot reach workload cluster homelab.\n")
     assert "[G4]" in paragraph
     assert "quorum" not in paragraph
-    assert commands == ("kubectl -n default describe cluster homelab",)
+    assert commands == ("kubectl -n default describe clusters.cluster.x-k8s.io homelab",)
 
 
 @pytest.mark.parametrize("scenario", ["healthy", "converged"], ids=["outdated", "up to date"])

@@ -100,7 +100,7 @@ def test_pausing_the_machine_sets_is_suggested_if_a_paused_machine_deployment_is
 
     delete(rolling, rolling.machines(rolling.pool(WORKERS))[0])
     (command,) = pause_commands(poller(rolling).poll())
-    key, value = command.split(" annotate machineset -l ")[1].split()[0].split("=")
+    key, value = command.split(" annotate machinesets.cluster.x-k8s.io -l ")[1].split()[0].split("=")
     assert [each.labels[key] for each in rolling.all("MachineSet")] == [value, value]
 
 

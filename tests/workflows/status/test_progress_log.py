@@ -99,11 +99,14 @@ def test_blocked_drain_is_printed_once_with_its_cause() -> None:
     wait, command = others(homelab.submit_and_watch().text)
     assert wait.startswith("workers-1  still draining: ")
     assert "DrainingNode" in wait
-    assert command.strip() == "kubectl -n default describe machine workers-1"
+    assert command.strip() == "kubectl -n default describe machines.cluster.x-k8s.io workers-1"
 
 
 def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_command() -> None:
-    remedies = Remedy("wipe w-1", "kubectl delete machine w-1"), safe("repair w-1", "kubectl describe machine w-1")
+    remedies = (
+        Remedy("wipe w-1", "kubectl delete machines.cluster.x-k8s.io w-1"),
+        safe("repair w-1", "kubectl describe machines.cluster.x-k8s.io w-1"),
+    )
     causes = Finding("G2", "2 are down; 1 allowed", "workers", remedies=remedies), Finding("", "\x1b[2Jw-2 is off")
     result = Result(Exit.REFUSED, "", commands=("kubectl annotate",), causes=causes)
     assert ending(result, None, "capi-rollout explain") == [
@@ -113,7 +116,7 @@ def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_co
         "  - Pause Cluster API, which keeps replacing machines:",
         "      kubectl annotate",
         "  - Repair w-1:",
-        "      kubectl describe machine w-1",
+        "      kubectl describe machines.cluster.x-k8s.io w-1",
         "  - For remedies that skip a safeguard or can lose data: capi-rollout explain",
         "",
         "Details:",

@@ -123,7 +123,9 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
     paragraph, commands = explanation(held_up(300))
     assert paragraph.count(NO_LEADER) == 1
     assert "replaces no machine" in paragraph
-    assert commands == (f"kubectl -n default describe taloscontrolplane {CONTROL_PLANE}",)
+    assert commands == (
+        f"kubectl -n default describe taloscontrolplanes.controlplane.cluster.x-k8s.io {CONTROL_PLANE}",
+    )
 
 
 @pytest.mark.thorough
@@ -136,7 +138,7 @@ def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_
     assert paragraph.count("version skew policy") == 1
     (insight,) = (each for each in document(now).insights if "version skew policy" in each.what)
     assert insight.level == "warning"
-    assert insight.commands == (f"kubectl -n default describe machinedeployment {WORKERS}",)
+    assert insight.commands == (f"kubectl -n default describe machinedeployments.cluster.x-k8s.io {WORKERS}",)
 
 
 def test_explain_omits_the_unhealthy_etcd_warning_while_a_control_plane_machine_is_missing() -> None:

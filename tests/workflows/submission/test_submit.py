@@ -217,7 +217,7 @@ def test_workflow_creation_is_not_retried_after_a_503_that_leaves_its_outcome_un
     result = on("submit")
     assert (result.exit_code, len(api.posts())) == (69, 1)
     assert "whether it was done is unknown" in result.stderr
-    assert "kubectl -n argo get workflows -l capi-rollout/cluster=homelab" in result.stderr
+    assert "kubectl -n argo get workflows.argoproj.io -l capi-rollout/cluster=homelab" in result.stderr
 
 
 @pytest.mark.parametrize(("cluster", "warned"), [("homelab", False), ("homelb", True)])

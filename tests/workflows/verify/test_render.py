@@ -12,12 +12,14 @@ from workflows.verify.judge import Report
 from workflows.verify.render import SARIF_SCHEMA, rendered, summary
 from workflows.yamls.located import Place
 
-WRONG = finding("lock", "Sensor s", Place("50%, a:b\udcff.yaml", 3), "takes\nno lock", next="kubectl get sensor")
+WRONG = finding(
+    "lock", "Sensor s", Place("50%, a:b\udcff.yaml", 3), "takes\nno lock", next="kubectl get sensors.argoproj.io"
+)
 ODD = warning("unread", "lab/X.yaml", Place("lab/X.yaml", 1), "lab/X.yaml is not read")
 REPORT = Report((WRONG, ODD), files=1, objects=2, unseen="no git", fetch="git fetch", unreached=1, left_out=3)
 
 
-@pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensor"}])
+@pytest.mark.parametrize("command", [{}, {"next": "kubectl get sensors.argoproj.io"}])
 def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(command: dict[str, str]) -> None:
     about = ("lock", "Sensor s", Place("x.yaml", 3), "takes no lock")
     assert warning(*about, **command) == replace(finding(*about, **command), level=Level.WARNING)
@@ -26,7 +28,10 @@ def test_warning_and_error_findings_have_the_same_fields_except_for_the_level(co
 def test_finding_without_its_own_fix_command_suggests_opening_the_file_at_its_line_in_an_editor() -> None:
     found = finding("lock", "Sensor s", Place("-x.yaml", 3), "takes no lock")
     assert found == Finding("lock", Level.ERROR, found.place, "Sensor s", found.text, "${EDITOR:-vi} +3 ./-x.yaml")
-    assert finding("lock", "Sensor s", found.place, "", next="kubectl get sensor").next == "kubectl get sensor"
+    assert (
+        finding("lock", "Sensor s", found.place, "", next="kubectl get sensors.argoproj.io").next
+        == "kubectl get sensors.argoproj.io"
+    )
     assert (ODD.sentence, WRONG.sentence) == ("lab/X.yaml is not read", "Sensor s: takes\nno lock")
 
 
@@ -34,7 +39,7 @@ def test_table_output_prints_three_lines_for_each_finding() -> None:
     assert rendered(REPORT, Form.TABLE).splitlines() == [
         r"✖ 50%, a:b\udcff.yaml:3  lock",
         r"  Sensor s: takes\nno lock",
-        "  next: kubectl get sensor",
+        "  next: kubectl get sensors.argoproj.io",
         "⚠ lab/X.yaml:1  unread",
         "  lab/X.yaml is not read",
         "  next: ${EDITOR:-vi} +1 lab/X.yaml",
@@ -42,7 +47,7 @@ def test_table_output_prints_three_lines_for_each_finding() -> None:
 
 
 COMMANDS = [
-    r"::error file=50%25%2C a%3Ab�.yaml,line=3,title=lock::Sensor s: takes\nno lock. Next: kubectl get sensor",
+    r"::error file=50%25%2C a%3Ab�.yaml,line=3,title=lock::Sensor s: takes\nno lock. Next: kubectl get sensors.argoproj.io",
     "::warning file=lab/X.yaml,line=1,title=unread::lab/X.yaml is not read. Next: ${EDITOR:-vi} +1 lab/X.yaml",
 ]
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.fields import text
 from guards.shared.naming import policy_name
+from guards.shared.resources import MACHINE_DEPLOYMENTS
 from guards.shared.text import did_you_mean
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.facts import Facts
@@ -26,7 +27,7 @@ def pools(facts: Facts) -> Iterator[Row]:
         where, names = f"{cluster.namespace}/{cluster.name}", cluster.exempt.machine_deployments
         found = facts.all(MACHINE_DEPLOYMENT, cluster.namespace) if names else []
         known = [text(each, "metadata", "name") for each in found if text(each, "spec", "clusterName") == cluster.name]
-        listing = f"kubectl -n {cluster.namespace} get machinedeployments"
+        listing = f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}"
         rows = [
             unknown(f"{where} has no MachineDeployment {name}{did_you_mean(name, known)}", listing)
             for name in names

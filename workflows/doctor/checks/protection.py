@@ -10,6 +10,7 @@ from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEA
 from guards.kube.fields import annotation, describe, label, mapping, selector, text
 from guards.kube.ports import Object
 from guards.shared.naming import permit_name
+from guards.shared.resources import MACHINE_HEALTH_CHECKS
 from guards.shared.strict import HELD_ANNOTATION, STEP_LABEL
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.checks.programs import CAPI, running
@@ -95,7 +96,7 @@ def _held_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
         labels.append(mapping(pool, "spec", "template", "metadata", "labels"))
         for check in (each for each in checks if any(map(selector(each, "spec", "selector").matches, labels))):
             seen = f"{describe(check)} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
-            yield unknown(seen, f"kubectl -n {cluster.namespace} get machinehealthchecks")
+            yield unknown(seen, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
 
 
 def _core_controller(facts: Facts) -> Iterator[Row]:

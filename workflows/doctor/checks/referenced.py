@@ -17,11 +17,11 @@ from workflows.site.hooks import RESERVED_ACCOUNTS
 def templates(facts: Facts) -> Iterator[Row]:
     for (kind, namespace, name, template), hook in references(facts.site).items():
         subject = f"hook {hook}: template {template} of {kind.name} {name}"
-        edit = f"kubectl {f'-n {namespace} ' if namespace else ''}edit {kind.name.lower()} {name}"
+        edit = f"kubectl {f'-n {namespace} ' if namespace else ''}edit {kind.resource} {name}"
         found = facts.get(kind, namespace, name) or {}
         known = {text(each, "name"): each for each in items(found, "spec", "templates")}
         if template not in known:
-            yield unknown(f"{subject} does not exist", f"kubectl get {kind.plural} -A")
+            yield unknown(f"{subject} does not exist", f"kubectl get {kind.resource} -A")
         elif ours := sorted(RESERVED_ACCOUNTS.intersection(_accounts(known.pop(template), known))):
             yield bad(f"{subject} runs as {ours[0]}, which belongs to the orchestrator", edit)
         else:

@@ -13,6 +13,7 @@ from guards.parameters import Scope
 from guards.runner.backstop import read_generation
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import MARK
+from guards.shared.resources import EVENT_BUSES
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.collect import trigger_parts
 from workflows.doctor.facts import Facts
@@ -22,7 +23,9 @@ from workflows.sensor import NAME as TRIGGER
 from workflows.sensor import runs_namespace
 
 BY_HAND = "events.enabled is false: runs are started manually"
-NAME_THE_BUS = "kubectl get eventbus -A  # then set events.eventBus: {name: NAME, namespace: NAMESPACE} in rollout.yaml"
+NAME_THE_BUS = (
+    f"kubectl get {EVENT_BUSES} -A  # then set events.eventBus: {{name: NAME, namespace: NAMESPACE}} in rollout.yaml"
+)
 OWN_BUS = f"{GRANT}  # but if it belongs to another installation, use an EventBus in another namespace"
 
 

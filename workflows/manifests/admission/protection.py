@@ -13,6 +13,7 @@ from guards.kube.capi.control_planes.registry import KINDS, POOL_KINDS
 from guards.parameters import Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL, MARK, permit_name
+from guards.shared.resources import MACHINE_DEPLOYMENTS
 from guards.shared.strict import STEP_LABEL
 from workflows.manifests.admission import policy
 from workflows.manifests.admission.variables import IS_HELD
@@ -143,7 +144,7 @@ def generated_name(namespace: str, cluster: str, entry: str) -> str:
     `entry` is the name that the deployment has in the Cluster's `spec.topology`.
     """
     labels = f"{CLUSTER_LABEL}={cluster},{TOPOLOGY_NAME}={entry}"
-    return f"$(kubectl -n {namespace} get machinedeployments -l {labels} -o name | cut -d/ -f2)"
+    return f"$(kubectl -n {namespace} get {MACHINE_DEPLOYMENTS} -l {labels} -o name | cut -d/ -f2)"
 
 
 def spec(

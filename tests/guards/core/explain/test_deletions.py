@@ -76,10 +76,20 @@ def test_deletion_is_stuck_after_stuck_after_or_a_shorter_timeout(seconds, optio
 @pytest.mark.parametrize(
     ("reason", "named", "ending", "loss"),
     [
-        (DRAIN, "drain", "machine w-1 machine.cluster.x-k8s.io/exclude-node-draining=true", Risk.DATA),
+        (
+            DRAIN,
+            "drain",
+            "machines.cluster.x-k8s.io w-1 machine.cluster.x-k8s.io/exclude-node-draining=true",
+            Risk.DATA,
+        ),
         ("WaitingForVolumeDetach", "volumes", "/exclude-wait-for-node-volume-detach=true", Risk.DATA),
-        ("WaitingForPreDrainHook", f"{PRE_DRAIN}/a", f"annotate machine w-1 {PRE_DRAIN}/a-", Risk.DATA),
-        (TERMINATE, f"{PRE_TERMINATE}/b", f"annotate machine w-1 {PRE_TERMINATE}/b-", Risk.DATA),
+        (
+            "WaitingForPreDrainHook",
+            f"{PRE_DRAIN}/a",
+            f"annotate machines.cluster.x-k8s.io w-1 {PRE_DRAIN}/a-",
+            Risk.DATA,
+        ),
+        (TERMINATE, f"{PRE_TERMINATE}/b", f"annotate machines.cluster.x-k8s.io w-1 {PRE_TERMINATE}/b-", Risk.DATA),
         (INFRASTRUCTURE, "MetalMachine infra-1", "metalmachine.infrastructure.cluster.x-k8s.io infra-1", Risk.DATA),
         ("WaitingForBootstrapDeletion", "TalosConfig c", "talosconfig.bootstrap.cluster.x-k8s.io c", Risk.SAFEGUARDS),
     ],

@@ -9,7 +9,7 @@ from guards.shared.sentences import advised
 from tests.support.core.builders import after
 from tests.support.gate.polls import STATES, cases, make_poll
 
-ANNOTATE = "kubectl -n default annotate machine {} cluster.x-k8s.io/delete-machine{}"
+ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
 MARK, UNMARK = ANNOTATE.format("w-3", "=true"), ANNOTATE.format("w-1", "-")
 LOST_HOST = {
     "the others are healthy": ("new new new+hostless", []),

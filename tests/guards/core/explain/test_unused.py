@@ -36,7 +36,7 @@ CAUSES = {
         ("back-off", "for up to 17m; next: make the controller retry now: kubectl -n default annotate"),
     ),
     "longest-back-off": (workers(17 * 60), BACK_OFF),
-    "overdue": (workers(17 * 60 + 1), ("unused-permit", "-n capi-system logs deployment/capi-controller-manager")),
+    "overdue": (workers(17 * 60 + 1), ("unused-permit", " logs deployment/capi-controller-manager")),
     "within-the-sync-period": (workers(90, sync_period="1m"), ("back-off", "for up to 1m30s")),
     "just-after-the-sync-period": (workers(91, sync_period="1m"), None),
     "after-the-sync-period": (workers(120, sync_period="1m"), UNKNOWN),
@@ -46,7 +46,7 @@ CAUSES = {
     "paused-pool": (workers(120, w_pool={"paused": ("MachineDeployment w",)}), None),
     "paused-cluster": (workers(120, cluster={"paused": True}), None),
     "talos-may-wait-for-a-boot": (control_plane(119, TALOS), None),
-    "talos-does-not-back-off": (control_plane(120, TALOS), ("unused-permit", "-n cacppt-system logs")),
+    "talos-does-not-back-off": (control_plane(120, TALOS), ("unused-permit", "provider=control-plane-talos ")),
     "talos-ignores-domains": (control_plane(25 * 60, TALOS, cluster=DOMAINS), UNKNOWN),
     "talos-unhealthy": (control_plane(10, TALOS | {"held_up": (UNHEALTHY,)}), ("unused-permit", UNHEALTHY)),
     "kubeadm": (control_plane(120, KUBEADM), BACK_OFF),
@@ -87,7 +87,9 @@ def test_run_suggests_the_delete_machine_annotation_to_steer_the_provider_to_the
 ):
     (found,) = unused_permits(make_poll(**state))
     assert found.rule == rule
-    assert found.advised.endswith(f"annotate machine {machine} cluster.x-k8s.io/delete-machine{change}")
+    assert found.advised.endswith(
+        f"annotate machines.cluster.x-k8s.io {machine} cluster.x-k8s.io/delete-machine{change}"
+    )
 
 
 @pytest.mark.parametrize("provider", [each for each in registry.PROVIDERS if registry.of_provider(each)])

@@ -31,16 +31,21 @@ def test_override_risks_quorum_for_a_member_and_data_for_a_worker(name, risk):
 
 def test_repair_begins_by_describing_that_machine():
     poll = make_poll()
-    assert commands.repairing(poll, machine_of(poll, "w-1")).command == f"{KUBECTL} describe machine w-1"
+    assert (
+        commands.repairing(poll, machine_of(poll, "w-1")).command == f"{KUBECTL} describe machines.cluster.x-k8s.io w-1"
+    )
 
 
 def test_hold_is_lifted_by_removing_its_annotation():
-    assert commands.lift_hold(make_poll()).command == f"{KUBECTL} annotate cluster homelab capi-rollout/hold-"
+    assert (
+        commands.lift_hold(make_poll()).command
+        == f"{KUBECTL} annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-"
+    )
 
 
 def test_nudge_annotates_the_pool_with_the_current_time():
     poll = make_poll()
-    expected = f"{KUBECTL} annotate machinedeployment w capi-rollout/nudge=$(date +%s) --overwrite"
+    expected = f"{KUBECTL} annotate machinedeployments.cluster.x-k8s.io w capi-rollout/nudge=$(date +%s) --overwrite"
     assert commands.nudge(poll, pool_of(poll, "w")) == expected
 
 
@@ -52,7 +57,9 @@ def test_creating_workers_during_an_upgrade_adds_to_the_checks_that_are_skipped_
     poll = make_poll(w_pool={"skipped_checks": ("KubeadmVersionSkew",)})
     remedy = commands.creating_during_the_upgrade(poll, pool_of(poll, "w"))
     annotation = "machineset.cluster.x-k8s.io/skip-preflight-checks=KubeadmVersionSkew,ControlPlaneIsStable"
-    assert remedy.command.startswith(f"{KUBECTL} annotate machinedeployment w {annotation} --overwrite")
+    assert remedy.command.startswith(
+        f"{KUBECTL} annotate machinedeployments.cluster.x-k8s.io w {annotation} --overwrite"
+    )
     assert remedy.loss is Risk.SAFEGUARDS
 
 

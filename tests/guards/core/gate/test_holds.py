@@ -280,7 +280,7 @@ def test_budget_of_the_control_plane_is_capped_at_the_members_that_etcd_can_lose
     assert [each.text for each in found if each.rule == "budget"] == ["waiting for TalosControlPlane cp (budget 1)"]
 
 
-ANNOTATE = "kubectl -n default annotate machine {} cluster.x-k8s.io/delete-machine"
+ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine"
 MARK, UNMARK = ANNOTATE.format("w-4") + "=true", ANNOTATE.format("w-1") + "-"
 
 

@@ -101,7 +101,7 @@ def test_message_gives_reason_and_describe_command_when_no_remediation_action_is
     assert isinstance(found, Finding)
     assert found.rule == "R-ladder"
     assert why in found.text
-    assert [each.command for each in found.remedies] == ["kubectl -n default describe machine w-1"]
+    assert [each.command for each in found.remedies] == ["kubectl -n default describe machines.cluster.x-k8s.io w-1"]
 
 
 def test_outdated_control_plane_machine_that_left_etcd_may_be_deleted() -> None:

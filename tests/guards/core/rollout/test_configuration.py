@@ -164,4 +164,6 @@ def test_preflight_refuses_the_run_if_the_stuck_after_parameter_exceeds_a_rollou
 
 def test_preflight_refuses_a_cluster_with_the_hold_annotation_and_prints_the_command_to_remove_it() -> None:
     held = snapshot(*OLD, cluster=replace(CLUSTER, marks={"capi-rollout/hold": ""}))
-    assert says(only(held), "[hold]", "kubectl -n default annotate cluster homelab capi-rollout/hold-")
+    assert says(
+        only(held), "[hold]", "kubectl -n default annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-"
+    )

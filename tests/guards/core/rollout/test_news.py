@@ -52,7 +52,7 @@ def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> No
     first = at(NOON, deleting("w-1"))
     message = told(at(after(1900), deleting("w-1"), memory=first.memory))[-1]
     assert says(message.text, "30m", "MachineDeployment homelab-workers", "1 deleting")
-    assert message.commands == ("kubectl -n default get machines",)
+    assert message.commands == ("kubectl -n default get machines.cluster.x-k8s.io",)
 
 
 def test_second_stall_after_some_progress_is_not_treated_as_a_duplicate_of_the_first_notification() -> None:

@@ -243,7 +243,10 @@ def test_refusal_during_an_active_rollout_includes_the_pause_command() -> None:
     seen = snapshot(
         deleting("cp-1"), old("cp-2"), old("cp-3"), pools=with_cp(strategy=Strategy("RollingUpdate", 1, None))
     )
-    assert "annotate taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true" in ask(seen).text
+    assert (
+        "annotate taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp cluster.x-k8s.io/paused=true"
+        in ask(seen).text
+    )
 
 
 def test_all_refusal_reasons_are_reported_together() -> None:

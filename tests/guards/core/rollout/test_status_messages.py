@@ -34,9 +34,10 @@ def test_pause_commands_cover_every_object_in_an_active_rollout() -> None:
     rolling = snapshot(old("cp-1"), deleting("w-1", outdated=()), machine("w-2"), machine("w-3"))
     pause = "cluster.x-k8s.io/paused=true --field-manager=flux-client-side-apply"
     assert pause_commands(rolling) == (
-        f"kubectl -n default annotate taloscontrolplane homelab-cp {pause}",
-        f"kubectl -n default annotate machinedeployment homelab-workers {pause}",
-        f"kubectl -n default annotate machineset -l cluster.x-k8s.io/deployment-name=homelab-workers {pause}",
+        f"kubectl -n default annotate taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp {pause}",
+        f"kubectl -n default annotate machinedeployments.cluster.x-k8s.io homelab-workers {pause}",
+        "kubectl -n default annotate machinesets.cluster.x-k8s.io "
+        f"-l cluster.x-k8s.io/deployment-name=homelab-workers {pause}",
     )
     assert pause_commands(snapshot(down("w-1"))) == ()
 

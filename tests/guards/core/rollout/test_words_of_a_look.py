@@ -54,7 +54,9 @@ def test_timeout_message_names_what_the_run_was_waiting_for() -> None:
     looks = [snapshot(*machines, at=after(second), notes=(NOTE,)) for second in (0, 600)]
     found = last(looks, parameters(workersTimeout="10m"), WORKERS)
     assert (found.exit, found.findings) == (Exit.TIMED_OUT, NOTED)
-    assert says(found.sentence, "10m", "12:00:00 UTC", "w-1: NotReady", "kubectl -n default get machines")
+    assert says(
+        found.sentence, "10m", "12:00:00 UTC", "w-1: NotReady", "kubectl -n default get machines.cluster.x-k8s.io"
+    )
 
 
 def test_timeout_message_mentions_waiting_for_stability_if_all_machines_are_already_healthy() -> None:

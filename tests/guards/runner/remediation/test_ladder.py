@@ -47,7 +47,7 @@ def test_reboot_only_mode_fails_with_reason_when_reboot_does_not_help(step: str)
     ending = bench.run()
     assert (ending.exit, bench.reboots, bench.deletes) == (Exit.REFUSED, 1, 0), bench.text
     assert "remediate is reboot" in ending.sentence
-    assert f"kubectl -n default describe machine {NEW[step]}" in ending.sentence
+    assert f"kubectl -n default describe machines.cluster.x-k8s.io {NEW[step]}" in ending.sentence
 
 
 def test_exhausted_remediation_budget_also_blocks_later_runs() -> None:

@@ -65,7 +65,7 @@ def test_recorded_osd_counts_once_wherever_it_runs(ceph: Scripted, hostname: str
 @pytest.mark.parametrize(
     ("names", "more", "first"),
     [
-        (["a.lab"], {}, "edit cephcluster"),
+        (["a.lab"], {}, "edit cephclusters.ceph.rook.io"),
         (["d.lab"], {}, "app=rook-ceph-osd-prepare"),
         (["a.lab"], {"useAllNodes": True}, "app=rook-ceph-osd-prepare"),
         ([], {}, "app=rook-ceph-osd-prepare"),
@@ -116,12 +116,12 @@ def test_longest_advice_fits_into_the_runs_message(ceph: Scripted) -> None:
 def test_kept_disk_under_a_new_name_is_moved_and_never_purged(ceph: Scripted) -> None:
     lists(ceph, "a.lab")
     message = kept_refusal(ceph)
-    commands = ("edit cephcluster", "delete deployment rook-ceph-osd-0", "ceph osd crush rm a-lab")
+    commands = ("edit cephclusters.ceph.rook.io", "delete deployment rook-ceph-osd-0", "ceph osd crush rm a-lab")
     assert sorted(commands, key=message.index) == list(commands)
     assert "purge" not in message
 
     del ceph.objects["Deployment"][0]
-    assert kept_refusal(ceph).endswith("edit cephcluster")
+    assert kept_refusal(ceph).endswith("edit cephclusters.ceph.rook.io")
     lists(ceph, "d.lab")
     assert kept_refusal(ceph).index("rook-ceph-osd-prepare") < kept_refusal(ceph).index("purge-osd")
 

@@ -17,7 +17,7 @@ from tests.system.cluster.management import LabFailed, Management, Object, Run, 
 CLUSTER, CP, WEB, DB = "lab", "lab-cp", "web", "db"
 """Names of the test cluster and its pools. WEB is rolled out before DB, deliberately not in name order."""
 ENDED = ("Succeeded", "Failed", "Error")
-NUDGE = re.compile(r"kubectl (?:-n \S+ )?annotate \w+ \S+ capi-rollout/nudge=.*?--overwrite")
+NUDGE = re.compile(r"kubectl (?:-n \S+ )?annotate \S+ \S+ capi-rollout/nudge=.*?--overwrite")
 
 
 def version(pool: str, revision: int) -> str:

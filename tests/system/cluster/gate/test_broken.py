@@ -49,7 +49,11 @@ def test_control_plane_recovers_from_a_broken_machine_that_joined_etcd(new_lab: 
         lab.commit(revision, CP)
         run = lab.submit()
         if revision:  # the provider would take the oldest outdated machine, which is healthy
-            lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?annotate machine {broken} .*?delete-machine=\w*"))
+            lab.execute(
+                lab.printed(
+                    run, rf"kubectl (-n \S+ )?annotate machines.cluster.x-k8s.io {broken} .*?delete-machine=\w*"
+                )
+            )
         lab.finish(run)
         return lab, broken
 
@@ -68,7 +72,7 @@ def test_control_plane_recovers_once_an_operator_deletes_a_broken_machine_that_n
     lab.commit(revision, CP)
     run = lab.submit()
     assert "etcd" in lab.printed(run, r".*\[manual-delete\].*")
-    lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?delete machine {broken}( -n {lab.namespace})?"))
+    lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?delete machines.cluster.x-k8s.io {broken}( -n {lab.namespace})?"))
     lab.finish(run)
     assert lab.seen.violations(exempt=[broken]) == []
     assert_recovered(lab, CP, revision, broken)

@@ -49,7 +49,7 @@ def test_powered_off_worker_blocks_the_rollout_until_it_gets_the_delete_machine_
     wait_for_lab("the Node to be Unknown", lambda: lab.seen.down)
     lab.commit(1, WEB)
     run = lab.submit("workers", "--repair-after", "30s")
-    command = lab.printed(run, rf"kubectl (-n \S+ )?annotate machine {off} .*?delete-machine=\w*")
+    command = lab.printed(run, rf"kubectl (-n \S+ )?annotate machines.cluster.x-k8s.io {off} .*?delete-machine=\w*")
     lab.assert_held(35)
     assert lab.seen.grants == []
     lab.execute(command)

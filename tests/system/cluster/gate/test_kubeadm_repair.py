@@ -30,7 +30,9 @@ def test_rollout_stops_after_removing_one_machine_if_its_replacement_never_joins
     use_machine_template(lab, f"{CLUSTER}-machine" if recovery == "revert" else "fixed")
     run = lab.submit()
     if recovery == "roll-forward":  # the controller picks the oldest outdated machine, which is healthy, and waits
-        lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?annotate machine {broken} .*?delete-machine=\w*"))
+        lab.execute(
+            lab.printed(run, rf"kubectl (-n \S+ )?annotate machines.cluster.x-k8s.io {broken} .*?delete-machine=\w*")
+        )
     lab.finish(run)
     assert lab.seen.violations(order=(CP, WEB)) == []
     assert lab.seen.departures[1].machine == broken

@@ -10,7 +10,7 @@ import pytest
 from tests.system.nodes.lab import Lab, Object, execute, holds, wait_for
 
 pytestmark = pytest.mark.nodes
-MARK = re.compile(r"kubectl -n \S+ annotate machine \S+ \S+/delete-machine=true")
+MARK = re.compile(r"kubectl -n \S+ annotate machines.cluster.x-k8s.io \S+ \S+/delete-machine=true")
 LOST = "etcd has probably lost quorum: bring a control-plane node back, and delete nothing"
 
 

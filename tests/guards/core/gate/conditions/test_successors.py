@@ -32,7 +32,7 @@ NO_SUCCESSOR = {
     "pending-topology": ({"w_pool": {"pending": "upgrade is pending", "version": "v1.34.0"}}, [("order", "pending")]),
     "no-new-set": (
         {"w_pool": {"sets": (machine_set("w-old", 3),)}},
-        [("order", "--overwrite; then check it: kubectl -n default describe machinedeployment w")],
+        [("order", "--overwrite; then check it: kubectl -n default describe machinedeployments.cluster.x-k8s.io w")],
     ),
     "unsupported": (UNSUPPORTED, []),
     "hosted": (UNSUPPORTED | AHEAD | {"cp": ""}, []),
@@ -92,7 +92,7 @@ def test_remedy_for_a_missing_machine_set_nudges_the_controller_before_checking_
     pool = pool_of(poll, "w")
     (finding,) = no_successor(poll, pool, removals(poll, pool)[0])
     nudge, _ = finding.remedies[0].commands
-    assert nudge.startswith("kubectl -n default annotate machinedeployment w ")
+    assert nudge.startswith("kubectl -n default annotate machinedeployments.cluster.x-k8s.io w ")
 
 
 def vacated(seconds, pool="w"):

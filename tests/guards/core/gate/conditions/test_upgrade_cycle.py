@@ -18,7 +18,7 @@ def offered(**state) -> str:
 
 def test_each_way_out_is_offered_once_however_many_pools_are_short():
     commands = offered(x=BROKEN, w_pool=CAN_JOIN, x_pool=CAN_JOIN)
-    assert (commands.count(" describe "), commands.count(" annotate machinedeployment ")) == (1, 1)
+    assert (commands.count(" describe "), commands.count(" annotate machinedeployments.cluster.x-k8s.io ")) == (1, 1)
 
 
 OVERRIDES = {
