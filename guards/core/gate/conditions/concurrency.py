@@ -1,0 +1,35 @@
+"""How many machines an enforced run really replaces at once. It serves estimates; the holds decide on permits."""
+
+from collections.abc import Mapping
+from datetime import timedelta
+
+from guards.core.gate.conditions.data_safety import most_open
+from guards.core.gate.conditions.records import is_guarded
+from guards.core.gate.machines.order import pools_in_order
+from guards.core.gate.machines.roster import key_of
+from guards.core.model import Pool
+from guards.core.poll import Poll, budget_of
+from guards.parameters import Scope
+
+
+def pools_at_once(poll: Poll, pool: Pool) -> int:
+    """Return how many pools may roll while this one does, including itself. Each replaces one machine at a time."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        return 1
+    if is_guarded(poll, key_of(pool)):
+        return most_open(poll, Scope.WORKERS)
+    return budget_of(poll, Scope.WORKERS)
+
+
+def total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
+    """Return how long a run takes for these pools, given how long each would take on its own."""
+    alone = timedelta(0)
+    lanes = [timedelta(0)] * min(len(times), budget_of(poll, Scope.WORKERS))
+    for pool in pools_in_order(poll):
+        if pool not in times:
+            continue
+        if pools_at_once(poll, pool) == 1:
+            alone += times[pool]
+        else:
+            lanes[lanes.index(min(lanes))] += times[pool]
+    return alone + max(lanes, default=timedelta(0))
