@@ -1,4 +1,4 @@
-# Static checks, the fast tests and the simulated rollouts; .ci/run runs the cluster tests.
+# Static checks, the fast tests, the simulated rollouts and the image build; .ci/run runs the cluster tests.
 # Linted with actionlint and zizmor, but never run.
 name: test
 on:
@@ -31,3 +31,14 @@ jobs:
         with: {python-version: "3.11"}
       - run: scripts/test --thorough tests/rollouts
         env: {CI: "false"}
+  image:
+    runs-on: ubuntu-24.04 # as the release, whose glibc is not that of the image
+    timeout-minutes: 15
+    permissions: {contents: read}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with: {python-version: "3.11"}
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring
+      - run: scripts/image

@@ -89,9 +89,11 @@ def python(root: Path) -> tuple[str, ...]:
     It must match the host architecture.
     """
     libraries = f"{platform.machine()}-linux-gnu"
-    loader = next(iter(sorted(root.glob("lib*/ld-linux-*.so.*"))), None)
+    # The usual path, in lib64, is an absolute link. It leads to the host's loader, which crashes with another libc.
+    pattern = f"lib/{libraries}/ld-linux-*.so.*"
+    loader = min(root.glob(pattern), default=None)
     if loader is None:
-        raise RuntimeError(f"{root} has no lib*/ld-linux-*.so.*, so its Python cannot be started; next: remove {root}")
+        raise RuntimeError(f"{root} has no {pattern}, so its Python cannot be started; next: remove {root}")
     path = f"{root}/lib/{libraries}:{root}/usr/lib/{libraries}"
     alone = ("env", "-i", f"PYTHONHOME={root}/usr", "PYTHONHASHSEED=0")
     return *alone, str(loader), "--library-path", path, f"{root}/usr/bin/python{PYTHON}"

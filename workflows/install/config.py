@@ -26,8 +26,8 @@ from workflows.terminal.problem import Problem
 
 NO_IMAGE = """\
 this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one
-  docker buildx build --platform linux/amd64,linux/arm64 -f ci/image/Containerfile -t "$IMAGE" --push .
-and repeat this command with --image "$IMAGE\""""
+  docker build --platform linux/amd64 -f ci/image/Containerfile -t "$IMAGE" . && docker push "$IMAGE"
+and repeat this command with --image "$IMAGE". If the management cluster runs on Arm, build for linux/arm64"""
 
 
 @dataclass(frozen=True, slots=True)
