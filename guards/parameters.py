@@ -2,7 +2,7 @@
 help.
 
 `KNOBS` lists them all. It is the source of the WorkflowTemplate's arguments, the flags of `python -m guards` and
-`capi-rollout submit`, the environment variable names and the table in docs/configuration.md.
+`capi-rollout submit`, the environment variable names and the table in docs/cli.md.
 """
 
 import re

@@ -29,6 +29,7 @@ from workflows.status import command as status
 from workflows.submission.command import EXAMPLES as SUBMIT_EXAMPLES
 from workflows.submission.command import submit
 from workflows.terminal.console import Debug, reported
+from workflows.terminal.tasks import ByTask
 from workflows.verify.command import EXAMPLES as VERIFY_EXAMPLES
 from workflows.verify.command import verify
 
@@ -43,6 +44,7 @@ exit codes:
 
 app = typer.Typer(
     name="workflows",
+    cls=ByTask,
     help="Gate or monitor Cluster API rollouts of Talos and kubeadm clusters with no spare machine, using Argo.",
     no_args_is_help=True,
     rich_markup_mode=None,

@@ -5,3 +5,12 @@ for (const table of document.querySelectorAll("article table")) {
   table.dataset.wide = "";
   for (const cell of table.querySelectorAll("td")) cell.dataset.title = titles[cell.cellIndex];
 }
+
+// A browser breaks a line after any hyphen, also within a flag. Only a word too long for a column may break.
+for (const code of document.querySelectorAll("article td code")) {
+  const words = code.textContent.split(/( )/).map((text) => {
+    if (text === " " || text.length > 32) return text;
+    return Object.assign(document.createElement("span"), { className: "word", textContent: text });
+  });
+  code.replaceChildren(...words);
+}

@@ -7,8 +7,9 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from ci.manual.dialect import FORGE, translated
+from ci.manual.examples import is_example, write_example
 
-PAGES = ("*.md", "docs/*.md", "ci/**/*.md")
+PAGES = ("*.md", "docs/**/*.md", "ci/**/*.md", "examples/*/README.md")
 DIAGRAM = re.compile(r"^```mermaid\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 UNSEARCHED = "---\nsearch: {exclude: true}\n---\n"
 
@@ -29,6 +30,9 @@ def stage(root: Path, folder: Path, files_url: str | None) -> None:
                 if kind == "image":
                     (folder / target).parent.mkdir(parents=True, exist_ok=True)
                     shutil.copyfile(root / target, folder / target)
+                elif is_example(target):
+                    write_example(root, target, folder)
+                    text = text.replace(f"]({link})", f"]({urlsplit(link).path}.md)")
                 elif target.suffix != ".md":  # the generator checks the links between pages
                     text = _to_forge(text, link, target, files_url)
             text = translated(_with_drawn_diagrams(text, copy))

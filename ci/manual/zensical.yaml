@@ -48,6 +48,7 @@ nav:
       - docs/configuration.md
       - docs/rules.md
       - docs/python-reference.md
+      - docs/examples.md
       - docs/special-cases.md
       - docs/glossary.md
       - docs/compatibility.md
@@ -57,5 +58,6 @@ nav:
       - SECURITY.md
       - CONTRIBUTING.md
       - docs/architecture.md
+      - docs/design/decisions.md
       - docs/benchmarks.md
       - Test cluster: ci/cluster/README.md

@@ -1,6 +1,6 @@
 """The list of all `doctor` checks.
 
-The `doctor` command runs them, and the table in docs/cli.md is generated from the list.
+The `doctor` command runs them, and the table in docs/rules.md is generated from the list.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from guards.parameters import ASKED, DEFAULT_REMEDIATIONS
+from guards.parameters import ASKED
 from workflows.site.model import schema
 from workflows.site.run_values import OF_THE_SITE
 
@@ -20,10 +20,10 @@ Every key of `rollout.yaml`. Unknown keys are errors, except those that start wi
 An exported pool must get `version`, `talosVersion` and `machineTemplate` from its own entry or from
 [`defaults`](#defaults). For a complete file, see the [example](../rollout.yaml).
 """
-PARAMETERS = f"""\
+PARAMETERS = """\
 ## parameters
 
-Durations look like `90s` or `1h30m`. With `remediation.enabled`, `maxRemediations` defaults to {DEFAULT_REMEDIATIONS}.
+These keys set the defaults of the [run parameters](cli.md#run-parameters) of the same names:
 """
 HEADER = "| Key | Type | Default | Description |\n|---|---|---|---|"
 
@@ -34,13 +34,20 @@ def config_reference() -> str:
     paths: dict[str, str] = {}
     _locate(root, "", root["$defs"], paths)
     lines = [INTRODUCTION, *_section("Top level", root, paths)]
-    for name, path in paths.items():
+    for name, path in sorted(paths.items(), key=lambda section: section[1]):  # a key's own keys follow it
         lines += _section(path, root["$defs"][name], paths)
-    lines += [PARAMETERS, "| Key | Default | Description |\n|---|---|---|"]
-    for knob in (knob for knob in ASKED if knob.name in OF_THE_SITE):
-        choices = f" One of {', '.join(f'`{choice}`' for choice in knob.choices)}." if knob.choices else ""
-        lines.append(f"| `{knob.name}` | {f'`{knob.default}`' if knob.default else ''} | {knob.help}{choices} |")
-    return "\n".join(lines) + "\n"
+    keys = ", ".join(f"`{parameter.name}`" for parameter in ASKED if parameter.name in OF_THE_SITE)
+    return "\n".join([*lines, f"{PARAMETERS}{keys}."]) + "\n"
+
+
+def with_links(text: str) -> str:
+    """Turn each path under docs/ into a link that is labeled with the name of its page."""
+
+    def link(path: re.Match[str]) -> str:
+        title = path["page"].replace("-", " ").capitalize().replace("Gitops", "GitOps")
+        return f"[{title}]({path[0].removeprefix('docs/')})"
+
+    return re.sub(r"docs/(design/)?(?P<page>[\w-]+)\.md(#[\w-]+)?", link, text)
 
 
 def _locate(node: Schema, path: str, definitions: dict[str, Schema], paths: dict[str, str]) -> None:
@@ -68,7 +75,8 @@ def _references(node: Schema, suffix: str = "") -> Iterator[tuple[str, str]]:
 
 
 def _section(title: str, node: Schema, paths: dict[str, str]) -> Iterator[str]:
-    yield f"## {title}\n\n{HEADER}"
+    level = min(2 + title.count("."), 4)  # the table of contents omits level 4, whose titles are too long for it
+    yield f"{'#' * level} {title}\n\n{HEADER}"
     for key, value in node["properties"].items():
         default = value.get("default")
         shown = (
@@ -76,7 +84,7 @@ def _section(title: str, node: Schema, paths: dict[str, str]) -> Iterator[str]:
             if isinstance(default, str | int)
             else ""
         )
-        text = re.sub(r"docs/(([\w-]+\.md)(#[\w-]+)?)", r"[\2](\1)", " ".join(value["description"].split()))
+        text = with_links(" ".join(value["description"].split()))
         required = key in node.get("required", ())
         yield f"| `{key}` | {_type(value, paths)} | {'required' if required else shown} | {text} |"
     yield ""

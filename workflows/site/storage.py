@@ -25,8 +25,8 @@ class Storage(Part):
     kind: Annotated[str, Field(pattern=STORAGE_KIND)]
     """`rook`, `longhorn`, `cloudnativepg` or `linstor`.
 
-    Longhorn was tried once with its controllers and webhooks; no volume was ever attached or rebuilt. The entry for
-    LINSTOR only reads, and was tested only against a stand-in; no real LINSTOR has run.
+    Support for Longhorn is not tested with attached volumes or a rebuild. Support for LINSTOR only reads, and is not
+    tested against a real LINSTOR.
     """
     disks: Annotated[str, Field(pattern=DISKS)]
     """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.

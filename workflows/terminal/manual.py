@@ -11,6 +11,7 @@ from typer.core import TyperCommand
 
 from guards.parameters import ASKED
 from guards.shared.cli_hints import MODULE, PROGRAM
+from workflows.terminal.tasks import TASKS
 
 Row = tuple[str, str, str]
 """An option or argument: usage, default and description."""
@@ -22,27 +23,59 @@ GROUPS = {"Shared options": SHARED, "Run parameters": RUN_PARAMETERS}
 EXIT_CODES = "exit codes:"
 
 
-def cli_reference(root: Any) -> str:
-    """Return the reference page of `root`, a click group."""
+def cli_reference(root: Any, exit_codes: str) -> str:
+    """Return the reference page of `root`, a click group. `exit_codes` is the table of that section."""
     commands = dict(_commands(root))
     uses = Counter((each.name, _row(each)) for command in commands.values() for each in command.params)
     common = {name: row for (name, row), _ in reversed(uses.most_common())}
     groups = {title: [common[name] for name in names] for title, names in GROUPS.items()}
-    index = [(f"[`{name}`](#{_anchor(name)})", each.get_short_help_str(120)) for name, each in commands.items()]
     parts = [
         "# CLI reference",
         f"<!-- Generated from the help texts by `{MODULE}.reference`. Edit only below the end marker. -->",
         f"{root.help} In a clone, `{MODULE}` is the same as `{PROGRAM}`.",
-        _table(("Command", "Description"), index),
+        _index(commands),
         "## Global options",
         "These go before the command. Every command also accepts `-h` and `--help`.",
         _options(map(_row, root.params)),
-        *(part for title, rows in groups.items() for part in (f"## {title}", _options(rows))),
+        "## Shared options",
+        _options(groups["Shared options"]),
+        "## Run parameters",
+        "Below each flag is the parameter's name in Python and in `argo submit -p NAME=VALUE`. Most can have a default "
+        "in [the config file](configuration.md#parameters). Durations look like `90s` or `1h30m`.",
+        _run_parameters(common),
         "## Exit codes",
-        f"```text\n{inspect.cleandoc(root.epilog.partition(EXIT_CODES)[2])}\n```",
-        *(part for name, command in commands.items() for part in _section(name, command, groups)),
+        "Commands, runs and their steps use the same codes.",
+        exit_codes,
     ]
+    for task in TASKS:
+        parts.append(f"## {task}")
+        for name in _names_of(task, commands):
+            parts += _section(name, commands[name], groups)
     return "\n\n".join(filter(None, parts)) + "\n"
+
+
+def _names_of(task: str, commands: dict[str, Any]) -> Iterator[str]:
+    """Yield the commands of a task, with each subcommand in place of its group."""
+    for first_word in TASKS[task]:
+        yield from (name for name in commands if name.split()[0] == first_word)
+
+
+def _index(commands: dict[str, Any]) -> str:
+    rows = []
+    for task in TASKS:
+        for number, name in enumerate(_names_of(task, commands)):
+            link = f"[`{name}`](#{anchor(name)})"
+            rows.append((task if number == 0 else "", link, commands[name].get_short_help_str(120)))
+    return table(("Task", "Command", "Description"), rows)
+
+
+def _run_parameters(options: dict[str, Row]) -> str:
+    rows = []
+    for parameter in ASKED:
+        if parameter.field in RUN_PARAMETERS:
+            usage, default, description = options[parameter.field]
+            rows.append((f"{usage}<br>`{parameter.name}`", default, description))
+    return _options(rows)
 
 
 def _commands(group: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
@@ -55,12 +88,12 @@ def _commands(group: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
 
 def _section(name: str, command: Any, groups: dict[str, list[Row]]) -> Iterator[str]:
     rows = [_row(each) for each in command.params]
-    yield f"## {name}"
+    yield f"### {name}"
     yield inspect.cleandoc(command.help)
     yield _options(row for row in rows if not any(row in group for group in groups.values()))
     for title, group in groups.items():
         if flags := [f"`{re.findall(r'--[a-z-]+', row[0])[0]}`" for row in group if row in rows]:
-            yield f"[{title}](#{_anchor(title)}): {'all' if len(flags) == len(group) else ', '.join(flags)}."
+            yield f"[{title}](#{anchor(title)}): {'all' if len(flags) == len(group) else ', '.join(flags)}."
     yield from map(_paragraph, command.epilog.partition(EXIT_CODES)[0].replace("\b\n", "").strip().split("\n\n"))
 
 
@@ -84,13 +117,13 @@ def _row(parameter: Any) -> Row:
 
 def _options(rows: Iterable[Row]) -> str:
     found = list(rows)
-    return _table(("Option", "Default", "Description"), found) if found else ""
+    return table(("Option", "Default", "Description"), found) if found else ""
 
 
-def _table(header: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
+def table(header: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
     lines = (header, ("---",) * len(header), *rows)
     return "\n".join("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in lines)
 
 
-def _anchor(title: str) -> str:
+def anchor(title: str) -> str:
     return title.lower().replace(" ", "-")

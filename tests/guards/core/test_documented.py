@@ -23,7 +23,7 @@ def test_every_rule_that_needs_several_polls_to_fire_is_registered_in_the_rule_l
 
 def test_rule_that_only_a_later_release_knows_has_no_traits() -> None:
     assert traits("hold").ends_run
-    assert traits("from-a-later-release") == Rule("")
+    assert traits("from-a-later-release") == Rule()
 
 
 def test_rule_that_only_a_commit_can_satisfy_ends_the_run() -> None:

@@ -1,4 +1,4 @@
-"""The `references` probe finds each template and Secret that docs/rules.md lists."""
+"""The `references` probe finds each template and Secret that a pool refers to."""
 
 from dataclasses import replace
 

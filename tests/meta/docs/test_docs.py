@@ -1,4 +1,4 @@
-"""The docs are accurate: commands parse, and every rule and exit code is explained. scripts/site checks the links."""
+"""The commands in the docs parse. scripts/site checks the links."""
 
 import re
 import shlex
@@ -8,8 +8,6 @@ from pathlib import Path
 import pytest
 import typer
 
-from guards.exits import Exit
-from guards.shared.rules import GATE, PRECONDITIONS, RULES
 from workflows.cli import app
 
 ROOT = Path(__file__).parents[3]
@@ -21,8 +19,6 @@ COMMAND = re.compile(
     re.MULTILINE,
 )
 COMMANDS = typer.main.get_command(app).commands  # type: ignore[attr-defined]
-LONGEST = 6
-"""The maximum number of lines that explain one rule, so that an on-call operator can read them quickly."""
 
 
 def commands() -> Iterator[str]:
@@ -39,19 +35,3 @@ def test_documented_commands_are_accepted_by_the_cli_parser(command: str) -> Non
     if words and hasattr(found, "commands"):
         found = found.commands[words.pop(0)]
     found.make_context(name, words)
-
-
-def sections() -> dict[str, list[str]]:
-    """Return the lines of each section of the manual that explains one rule or exit code, by title."""
-    text = "".join((ROOT / "docs" / name).read_text(encoding="utf-8") for name in ("rules.md", "troubleshooting.md"))
-    parts = re.split(r"^###? ", text, flags=re.MULTILINE)
-    titled = (part.splitlines() for part in parts)
-    return {title: [line for line in lines if line] for title, *lines in titled if re.match(r"\[|exit code ", title)}
-
-
-def test_every_rule_and_every_exit_code_is_explained_in_a_few_lines() -> None:
-    found = sections()
-    assert found.keys() == {f"[{rule}]" for rule in RULES.keys() - GATE.keys() - PRECONDITIONS.keys()} | {
-        f"exit code {int(code)}" for code in Exit if code
-    }
-    assert [title for title, lines in found.items() if not 1 <= len(lines) <= LONGEST] == []

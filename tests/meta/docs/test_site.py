@@ -7,6 +7,7 @@ import pytest
 
 from ci.manual.__main__ import HERE, build
 from ci.manual.dialect import FORGE, anchors
+from ci.manual.sources import stage
 from tests.meta.docs.test_docs import MANUAL, PAGES, ROOT
 
 FORGE_VARIABLES = {"GITHUB_SERVER_URL": "https://git.example.org", "GITHUB_REPOSITORY": "a/b", "GITHUB_SHA": "abc"}
@@ -67,6 +68,16 @@ def test_broken_link_or_anchor_fails_the_build_and_is_named(
         build(repository(tmp_path / "root", f"[text]({link})"), tmp_path / "site", {})
     assert link in re.sub(r"\x1b\[[\d;]*m", "", str(failure.value) + "".join(capfd.readouterr()))
     assert not (tmp_path / "site").exists()
+
+
+def test_linked_example_becomes_a_page_with_its_whole_source(tmp_path: Path) -> None:
+    root = repository(tmp_path / "root", "[the example](examples/hook.py#L1)")
+    source = '"""Use it so:\n```\n[text](gone.md)\n```\n"""\n'
+    (root / "examples").mkdir()
+    (root / "examples/hook.py").write_text(source)
+    stage(root, tmp_path / "pages", None)
+    assert "[the example](examples/hook.py.md)" in (tmp_path / "pages/README.md").read_text()
+    assert FORGE.parse((tmp_path / "pages/examples/hook.py.md").read_text())[-1].content == source
 
 
 def test_folder_with_other_files_is_not_replaced(tmp_path: Path) -> None:

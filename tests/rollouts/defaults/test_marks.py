@@ -1,4 +1,4 @@
-"""The promises of "Marked machines" in docs/rules.md."""
+"""The promises of "Marked machines" in docs/design/decisions.md."""
 
 import pytest
 

@@ -11,7 +11,6 @@ from typer.testing import CliRunner
 from tests.support.verify.layout import LAYOUTS
 from tests.support.verify.trees import KUSTOMIZED, committed, written
 from workflows.cli import app
-from workflows.verify.findings import RULES
 
 ROOT = Path(__file__).resolve().parents[3]
 GOLDEN = Path(__file__).parent / "golden"
@@ -100,11 +99,6 @@ def test_warnings_without_errors_exit_0(tmp_path: Path, monkeypatch: pytest.Monk
     assert (result.exit_code, result.stdout[:1]) == (0, "⚠")
     assert "changes since HEAD were not verified" in result.stderr
     assert run(str(tmp_path)).exit_code == 0
-
-
-def test_every_rule_is_documented() -> None:
-    page = (ROOT / "docs/rules.md").read_text()
-    assert [rule for rule, holds in RULES.items() if f"| `{rule}` | {holds} |\n" not in page] == []
 
 
 @pytest.mark.thorough

@@ -1,4 +1,4 @@
-"""Which deliberate waits apply to a removal, and in which order (docs/rules.md, docs/scheduling.md)."""
+"""Which deliberate waits apply to a removal, and in which order (docs/design/decisions.md, docs/scheduling.md)."""
 
 from dataclasses import replace
 

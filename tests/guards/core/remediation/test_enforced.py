@@ -1,4 +1,4 @@
-"""In enforce mode, a delete by remediation obeys the rules of a repair (docs/rules.md)."""
+"""In enforce mode, a delete by remediation obeys the rules of a repair (docs/design/decisions.md)."""
 
 from typing import Any
 

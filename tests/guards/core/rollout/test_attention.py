@@ -1,4 +1,4 @@
-"""A wait that may never end by itself pages after 55 minutes, and then daily (docs/rules.md)."""
+"""A wait that may never end by itself pages after 55 minutes, and then daily (docs/design/decisions.md)."""
 
 from datetime import datetime, timedelta
 

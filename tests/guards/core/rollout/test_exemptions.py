@@ -1,4 +1,4 @@
-"""Exempt pools, and pools with another strategy (docs/rules.md, "Exempt pools")."""
+"""Exempt pools, and pools with another strategy (docs/design/decisions.md, "Exempt pools")."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""When a health check passes (docs/checks.md), and when a repair may skip one (docs/rules.md)."""
+"""When a health check passes (docs/checks.md), and when a repair may skip one (docs/design/decisions.md)."""
 
 from dataclasses import replace
 from datetime import datetime, timedelta

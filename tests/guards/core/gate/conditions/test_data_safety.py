@@ -1,4 +1,4 @@
-"""What open replacements and health checks mean for the next removal (docs/rules.md)."""
+"""What open replacements and health checks mean for the next removal (docs/design/decisions.md)."""
 
 from dataclasses import replace
 from typing import Any

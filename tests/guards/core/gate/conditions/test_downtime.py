@@ -1,4 +1,4 @@
-"""A repair waits until runs have seen the machine down for five minutes (docs/rules.md)."""
+"""A repair waits until runs have seen the machine down for five minutes (docs/design/decisions.md)."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""When a replacement fits into a maintenance window (docs/scheduling.md, and "Window estimates" in docs/rules.md).
+"""When a replacement fits into a maintenance window (docs/scheduling.md and docs/design/decisions.md).
 
 Every poll is at 12:00 UTC, and a replacement needs ten minutes, including the margin of 40 s.
 """

@@ -1,4 +1,4 @@
-"""Which unmet preconditions are reported, in which order, and with which remedies (docs/rules.md)."""
+"""Which unmet preconditions are reported, in which order, and with which remedies (docs/design/decisions.md)."""
 
 import pytest
 

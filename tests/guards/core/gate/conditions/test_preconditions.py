@@ -1,6 +1,6 @@
 """Which removals a precondition holds, one poll at a time.
 
-The expectations come from docs/rules.md and from Kubernetes' version skew policy.
+The expectations come from docs/design/decisions.md and from Kubernetes' version skew policy.
 """
 
 import re

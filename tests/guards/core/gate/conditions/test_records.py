@@ -1,4 +1,4 @@
-"""Which replacements are open, what they wait for, and which removals they hold (docs/rules.md)."""
+"""Which replacements are open, what they wait for, and which removals they hold (docs/design/decisions.md)."""
 
 from dataclasses import replace
 from datetime import timedelta

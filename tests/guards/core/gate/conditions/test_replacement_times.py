@@ -1,4 +1,4 @@
-"""How replacements are timed, and the estimate that follows (docs/rules.md, "Window estimates")."""
+"""How replacements are timed, and the estimate that follows (docs/design/decisions.md, "Window estimates")."""
 
 from datetime import timedelta
 

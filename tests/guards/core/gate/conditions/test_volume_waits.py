@@ -1,4 +1,4 @@
-"""What a run reports while a volume holds the next machine (docs/rules.md)."""
+"""What a run reports while a volume holds the next machine (docs/design/decisions.md)."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""When a machine is stable, down, broken or degraded (docs/rules.md, "Unavailable machines")."""
+"""When a machine is stable, down, broken or degraded (docs/design/decisions.md, "Unavailable machines")."""
 
 from datetime import datetime, timedelta
 from typing import Any

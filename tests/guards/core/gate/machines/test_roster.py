@@ -1,4 +1,4 @@
-"""The roster of each pool, and the records that are inferred without one (docs/rules.md)."""
+"""The roster of each pool, and the records that are inferred without one (docs/design/decisions.md)."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""How a poll opens records and follows each one to its successor (docs/rules.md)."""
+"""How a poll opens records and follows each one to its successor (docs/design/decisions.md)."""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -1,0 +1,55 @@
+"""Generation of the documentation's tables and the published schemas from the code: `python -m workflows.reference`."""
+
+import re
+from collections.abc import Callable, Mapping
+
+import typer
+
+from guards.shared.hooks import VALUES
+from workflows import site
+from workflows.cli import app
+from workflows.library.page import python_api
+from workflows.live import document
+from workflows.reference.examples import example_index
+from workflows.reference.exit_codes import exit_code_table
+from workflows.reference.tags import rule_reference
+from workflows.site.manual import config_reference
+from workflows.terminal.manual import cli_reference
+
+END = "<!-- End of the generated part. -->\n"
+"""Separates a generated reference from the handwritten sections below it."""
+
+
+def hooks(page: str) -> str:
+    """Return the hooks documentation page with an up-to-date table of the values that hooks receive."""
+    return _with_rows(page, "| Value | Meaning |\n|---|---|\n", VALUES)
+
+
+def cli(page: str) -> str:
+    """Return docs/cli.md with its generated part updated."""
+    return _with_start(page, cli_reference(typer.main.get_command(app), exit_code_table()))
+
+
+def _with_start(page: str, generated: str) -> str:
+    return f"{generated}\n{page[page.index(END) :]}"
+
+
+def _with_rows(page: str, header: str, catalogue: Mapping[str, str]) -> str:
+    rows = "".join(f"| `{entry}` | {text} |\n" for entry, text in catalogue.items())
+    found, count = re.subn(rf"{re.escape(header)}(\|.*\n)*", lambda _: header + rows, page)
+    if count != 1:
+        raise ValueError(f"{count} tables with the header {header.splitlines()[0]!r}, expected 1")
+    return found
+
+
+PAGES: dict[str, Callable[[str], str]] = {
+    "docs/rules.md": lambda _: rule_reference(),
+    "docs/examples.md": lambda _: example_index(),
+    "docs/hooks.md": hooks,
+    "docs/cli.md": cli,
+    "docs/configuration.md": lambda page: _with_start(page, config_reference()),
+    "docs/python-reference.md": python_api,
+    "rollout.schema.json": lambda _: site.schema(),
+    "status.schema.json": lambda _: document.schema(),
+}
+"""The function that regenerates each documentation page or schema from its current text, keyed by file path."""

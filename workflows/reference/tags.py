@@ -1,0 +1,93 @@
+"""Render docs/rules.md, with an entry for each registered tag and each check of `doctor`."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from string import Template
+
+import yaml
+
+from guards.shared import rules
+from workflows.doctor.catalogue import CHECKS
+from workflows.plan import protection
+from workflows.site.manual import with_links
+from workflows.terminal.manual import anchor, table
+from workflows.verify import findings
+
+HERE = Path(__file__).parent
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    means: str
+    do: str
+
+
+def registered_tags() -> set[str]:
+    """Return the tags of runs, of `verify` and of `plan`."""
+    return {*rules.RULES, *findings.RULES, protection.RULE}
+
+
+def rule_reference() -> str:
+    """Return the page. Raise ValueError if a tag has no entry, or an entry has no tag."""
+    texts = yaml.safe_load((HERE / "tags.yaml").read_text(encoding="utf-8"))
+    _require_entries(registered_tags(), texts, "tags.yaml")
+    entries = {tag: Entry(**fields) for tag, fields in texts.items()}
+    file_tags = registered_tags() - rules.RULES.keys()
+    sections: dict[str, tuple[str, Iterable[str]]] = {
+        "gate": ("Enforce mode", rules.GATE),
+        "preconditions": ("Preconditions", rules.PRECONDITIONS),
+        "budget": ("Budget rules", rules.GUARDS),
+        "preflight": ("Preflight rules", rules.REFUSALS),
+        "remarks": ("Informational messages", rules.REMARKS),
+        "files": ("Rules of verify", file_tags),
+    }
+    parts = {placeholder: _headed_entries(tags, entries) for placeholder, (_, tags) in sections.items()}
+    page = Template((HERE / "rules.md.in").read_text(encoding="utf-8"))
+    return page.substitute(
+        parts, index=_index(sections.values()), remediation=_remediation_table(entries), doctor=_doctor_table()
+    )
+
+
+def _require_entries(tags: set[str], entries: Mapping[str, object], file: str) -> None:
+    if missing := tags - entries.keys():
+        raise ValueError(f"workflows/reference/{file} needs an entry for: {', '.join(sorted(missing))}")
+    if unused := entries.keys() - tags:
+        raise ValueError(f"workflows/reference/{file} explains what is not registered: {', '.join(sorted(unused))}")
+
+
+def _link(title: str) -> str:
+    return f"[{title}](#{anchor(title)})"
+
+
+def _index(sections: Iterable[tuple[str, Iterable[str]]]) -> str:
+    rows = [(_link(title), ", ".join(map(_link, sorted(tags)))) for title, tags in sections]
+    rows.append((_link("Blocked remediation"), "Tags that start with `R-` or `Q-`"))
+    rows.append((_link("Checks of doctor"), "The names in the output of `doctor` and `install`"))
+    return table(("Section", "Tags"), rows)
+
+
+def _headed_entries(tags: Iterable[str], entries: Mapping[str, Entry]) -> str:
+    return "\n\n".join(f"### [{tag}]\n\n{entries[tag].means}\n\n{entries[tag].do}" for tag in sorted(tags))
+
+
+def _anchored(tag: str) -> str:
+    return f'<a id="{anchor(tag)}"></a>`{tag}`'
+
+
+def _remediation_table(entries: Mapping[str, Entry]) -> str:
+    tags = [*sorted(rules.OBJECTIONS), *sorted(rules.QUORUM)]
+    rows = [(_anchored(tag), entries[tag].means, entries[tag].do) for tag in tags]
+    return table(("Tag", "Meaning", "What to do"), rows)
+
+
+def _doctor_table() -> str:
+    actions = yaml.safe_load((HERE / "doctor.yaml").read_text(encoding="utf-8"))
+    _require_entries({check.name for check in CHECKS}, actions, "doctor.yaml")
+    rows = []
+    for check in CHECKS:
+        has_heading = check.name in registered_tags()  # an anchor must be unique
+        name = f"`{check.name}`" if has_heading else _anchored(check.name)
+        requirement = with_links(f"{check.expected[0].upper()}{check.expected[1:]}.")
+        rows.append((name, requirement, actions[check.name]))
+    return table(("Check", "Requirement", "If it fails"), rows)

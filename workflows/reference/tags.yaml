@@ -1,0 +1,496 @@
+# The entry of each tag in docs/rules.md: what it means, and what to do. Links are relative to docs/.
+# A tag that both a run and `verify` print has one entry.
+
+# Enforce mode
+approval:
+  means: The run is suspended until a person approves the new spec.
+  do: Run `capi-rollout approve`, or reject the change with `capi-rollout stop`.
+back-off:
+  means: A permit exists, but the controller has not retried since the gate last rejected it.
+  do: Wait, or change any annotation of the pool to make the controller retry now.
+budget:
+  means: No further machine may go down. An unavailable machine, a permit or an earlier pool uses the budget.
+  do: Wait. If a machine stays unavailable, `capi-rollout explain` shows why.
+certificates:
+  means: The certificates of a held control-plane machine expire on the given date. The run alerts you if the rollout may miss it.
+  do: Let a run replace the control plane before then. You may need an earlier window or a shorter `soak`.
+check:
+  means: One of your health checks fails, or has not yet passed for `stableFor`.
+  do: Wait, or repair what the check reports.
+    **Do not override the gate while storage rebuilds, because the next machine may have the last copy.**
+cycle:
+  means: Cluster API creates no worker until the control plane is upgraded, but the upgrade waits for a missing worker.
+  do: Revert the control plane's version, or [let Cluster API create the worker](design/decisions.md#workers-during-an-upgrade).
+deadlock:
+  means: The rollout is held, and nothing is in progress that could change that. The run alerts you within two minutes.
+  do: Take the first remedy in the message that applies. **The later ones can lose data or quorum.**
+delete-machine:
+  means: Cluster API could remove another machine than the one that has to go first.
+  do: Run the printed commands, which set or remove the `cluster.x-k8s.io/delete-machine` annotation.
+downtime:
+  means: A machine's timestamps say that it is broken, but runs have not yet seen it down for long enough to rule out a clock error.
+  do: Wait for up to five minutes.
+freed-host:
+  means: A replaced machine has freed a host without a BMC, which must reboot before it can be reused.
+  do: If the run cannot reboot the host, follow the message.
+    **The reboot lets Sidero erase all its disks, so make sure that their data exists elsewhere.**
+gate:
+  means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
+  do: Follow the message, or run `capi-rollout doctor`.
+    **Until this is fixed, a change can replace machines without any check.** Pause a rolling pool with `capi-rollout brake`.
+heartbeat:
+  means: Cluster API reports a Node as Ready, but the Node's Lease is stale, missing or unreadable.
+  do: A few seconds are normal. After that, check the Node. If the Leases cannot be read, restore the workload cluster's API, or repeat
+    `capi-rollout connect`.
+hook:
+  means: A hook is still running, or has failed.
+  do: After a failure, read its log with `capi-rollout explain`, fix the cause, and submit a run, which repeats the hook.
+    **Skipping a storage hook can lose data.**
+invariant:
+  means: An independent check found that a permit would break a safety rule. This is a bug, and the run exits with code 1.
+  do: Report it with the output of `capi-rollout explain -o json`. Do not override the gate for that machine.
+maintenance:
+  means: A Machine is paused or has the `cluster.x-k8s.io/skip-remediation` annotation, so no run removes it.
+  do: Remove the annotation when the work on the host is done.
+    **Wait until the Node is Ready, or the machine may be wiped as a broken one.**
+manual-delete:
+  means: The provider cannot remove a failed control-plane machine by itself.
+  do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy.**
+new-run:
+  means: This run may not permit the next removal, for example because a pool's template has changed. It exits with code 3.
+  do: Run the printed `submit` command, unless another run is already queued.
+next:
+  means: The named machine is the next to be removed.
+  do: You need not act.
+no-window:
+  means: No maintenance window is long enough for one replacement, or a window's time zone is unknown. The run exits with code 3.
+  do: Lengthen a window in `windows`, or add time zone data to the image. Apply the change, and submit a run.
+order:
+  means: Something else must happen first. Usually the workers are waiting for the control plane, or for their new MachineSet.
+  do: Wait. If it lasts, inspect the pool or machine that the message names.
+override:
+  means: Somebody has opened the gate, or the pool is exempt.
+  do: Run `capi-rollout gate close` as soon as you can. **An override ignores the budget and your health checks.**
+permit:
+  means: A run has granted or revoked a permit.
+  do: Act only if no run is active and `explain` prints `gate close`. That command removes a permit that was left behind.
+quorum:
+  means: Removing this member could cost etcd its quorum. Another control-plane machine is missing, unavailable or already permitted, or
+    etcd is not reported as healthy.
+  do: Wait for the other member, or repair it. **Do not delete a healthy control-plane Machine, or override the gate for one.**
+recovery:
+  means: A machine that may have the last copy of some data is back, but has not yet been available for five minutes.
+  do: Wait. If the five minutes keep restarting, look for a flapping condition, a pause, or an unstable connection to the workload cluster.
+repair:
+  means: A machine that may have a last copy needs your consent to go. A repair run also uses this tag when it finishes or cannot continue.
+  do: Bring the machine back if you can. Otherwise pass it with `--machine` to a [repair run](repair.md).
+    **That wipes it, so make sure that its data exists elsewhere.**
+repair-after:
+  means: A machine has been down for less than `repairAfter`, so it may only be rebooting.
+  do: Wait, or bring the machine back.
+replacement:
+  means: A replacement has opened, has closed, or holds the next machine. It is open until the new machine is available, and its hooks,
+    soak time and checks have passed.
+  do: Wait. **Closing it with `gate skip` can let the next machine go before the data is rebuilt.**
+retry:
+  means: You passed a faulty new machine with `--machine`. It goes first, once all other machines are available. The run exits with code 3
+    if no commit has outdated that machine, or Cluster API would not replace it next.
+  do: If the run fails, follow `capi-rollout explain`. **A retry wipes that machine even though checks fail.**
+scale-down:
+  means: Cluster API would remove more machines in one step than may be replaced at a time. The run exits with code 3.
+  do: Set `replicas` back to the number of machines, submit a run, and scale down afterwards.
+scope:
+  means: The pool is outside this run's `--scope`, and stays held.
+  do: Submit another run that covers it.
+soak:
+  means: The newest machine has not yet been available for the `soak` time.
+  do: Wait.
+suspended:
+  means: Somebody has suspended the Workflow in Argo.
+  do: Continue with `argo resume`, or end the run with `capi-rollout stop`.
+unknown:
+  means: The state of a machine or pool is stale or unreadable, or the workload cluster is unreachable.
+  do: If it lasts, check Cluster API's controllers and their connection to the workload cluster.
+unpermitted:
+  means: A machine is being removed or updated in place without a permit.
+  do: Find out who started that, such as a person or a MachineHealthCheck, and run `capi-rollout doctor`.
+    **Nothing has checked that the machine's data exists elsewhere.**
+unused-permit:
+  means: The controller does not use its permit, and a back-off does not explain that.
+  do: Fix the error in the message, or read the controller's log with the printed command.
+
+# Preconditions
+disruption-budget:
+  means: A PodDisruptionBudget allows no eviction even when all its pods are healthy, so the drain would never end.
+  do: Add a replica, or correct the budget.
+downgrade:
+  means: The control plane would return to a minor version that none of its machines runs. `verify` cannot see the machines, so it only
+    warns of one minor version.
+  do: Restore the control plane's version in git, and revert only the workers.
+host-contention:
+  means: Another machine is waiting for a host, and could take the one that this removal frees.
+  do: Add a host, or scale down the pool of the waiting machine.
+host-match:
+  means: The freed host does not fit the new template and no other host is free, or Sidero's `serverRef` would skip its wipe.
+  do: Correct the template or the host's labels. If the run cannot identify the host, check it yourself, and waive `host-match/MACHINE`.
+host-power:
+  means: The provider cannot power-cycle the host that this removal frees.
+  do: Configure or repair its BMC. With Sidero, you can instead add a free host, or set `hosts.rebootFreed`, **which has all disks of a
+    freed host erased**.
+kubelet-skew:
+  means: A worker would be more than three minor versions behind the control plane.
+  do: Revert the control plane's version, and upgrade the workers first.
+last-copy:
+  means: The next machine may have the only copy of data in one of your `storage` systems.
+  do: Wait for the rebuild, or give the data another copy. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
+local-volume:
+  means: The next machine has a bound node-local volume that neither `storage` nor `volumes` covers.
+  do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the
+    machine.**
+minor-skip:
+  means: The control plane would skip a minor version of Kubernetes.
+  do: Commit and roll out one minor version at a time.
+missing-image:
+  means: An image that the new machine needs does not exist, or its reference is invalid.
+  do: Correct the reference, or publish the image.
+missing-secret:
+  means: A Secret that the new machine needs, or one of its keys, does not exist.
+  do: Create it, or correct the reference.
+missing-template:
+  means: A pool refers to an infrastructure or bootstrap template that does not exist.
+  do: Apply the template, or correct the reference.
+removed-flag:
+  means: A Kubernetes component of the new version would not start with one of its
+    [flags or feature gates](design/decisions.md#removed-flags-and-feature-gates).
+  do: Remove the flag in git. If your own build keeps it, waive `removed-flag/COMPONENT/NAME`. **With kubeadm, a revert does not restore
+    the `kubeadm-config` ConfigMap.** Restore it before another control-plane machine joins.
+storage-setup:
+  means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild.
+  do: Change the setting that the message names. **If you waive `storage-setup/NAMESPACE/NAME`, lost copies may not be rebuilt.**
+talos-config:
+  means: Talos would reject the machine configuration or its Kubernetes version.
+  do: Correct the [patch](configuration.md#talos-patches) or the version in git. To skip only the comparison of versions, waive
+    `talos-config/POOL/version`.
+unguarded-volume:
+  means: Neither `storage` nor `volumes` accounts for a bound volume, so the run waits before the first machine.
+  do: Add one of the printed lines to `rollout.yaml`, stop the run, run `capi-rollout install`, and submit a new one.
+    **Nothing protects a volume that you declare `external` or `disposable`.**
+version-skew:
+  means: A version is not of the form vX.Y.Z, or Cluster API would not create a worker of it under this control plane. As a warning, it
+    means that an image name or a kubeadm command mentions another version, or stands for [provider-version](#provider-version).
+  do: Correct the version in git.
+
+# Budget rules
+G1:
+  means: More machines are being deleted than `maxConcurrentUnavailable` allows. The run fails at once.
+  do: Find out what else deletes machines, such as a person, a MachineHealthCheck or a second MachineDeployment. Then proceed as for
+    [G2](#g2).
+G2:
+  means: More machines are not Ready or being deleted than `maxConcurrentUnavailable` allows. The run fails at once, unless G3 or G4 applies.
+  do: Find the failed machines with `capi-rollout explain`. Bring them back or start a [repair run](repair.md), because a revert alone does
+    not help. Then resume what you paused, and submit a run with `--acknowledge`.
+    **If two of three control-plane machines are down, bring one back, and do not delete any Machine.**
+G3:
+  means: The provider has begun to delete a control-plane machine while the previous new one has a Node, but is not Ready yet. After
+    `handoverGrace`, this becomes [G2](#g2).
+  do: Wait. If your machines need longer, raise `--handover-grace`.
+G4:
+  means: Cluster API cannot reach the workload cluster, or is being upgraded itself. The run continues after 60 s of stable connectivity,
+    or exits with code 4 after 10 minutes.
+  do: Describe the Cluster to see the cause. Check the API server's load balancer, virtual IP and network.
+G5:
+  means: For 30 s, more replicas have been missing or unavailable than the budget allows. The run fails, unless G3 or G4 applies.
+  do: Proceed as for [G2](#g2). If a machine is missing, describe its pool to see why none is created.
+G6:
+  means: A Machine belongs to no pool, or a pool has more machines than replicas. The extra machine uses the budget while it is down.
+  do: Describe the Machine to find its origin. **Before you delete it, check whether it is an etcd member or has data.**
+
+# Preflight rules
+budget-left:
+  means: Machines that are not being replaced are down, and use up the budget.
+  do: Bring them back, or start a [repair run](repair.md).
+control-plane-size:
+  means: The control plane has fewer than three machines. A single one cannot be replaced without a spare.
+  do: Set three replicas in git. `--allow-two-control-planes` accepts two, but **etcd then cannot tolerate a failure**.
+deleting:
+  means: The Cluster is being deleted.
+  do: If that is intended, remove it from `rollout.yaml`. **If not, save its data now, because a deletion cannot be undone.**
+fence:
+  means: Another run holds the cluster's Lease. That run is active, or its state cannot be read.
+  do: |-
+    Wait for that run, or stop it. **Do not delete the Lease, which records the machines that may have a last copy.** If the run belongs to
+    another installation and has ended, clear the holder:
+
+    ```sh
+    kubectl -n default patch lease.coordination.k8s.io capi-rollout-homelab --type merge -p '{"spec":{"holderIdentity":""}}'
+    ```
+has-pools:
+  means: The run's scope needs a supported control plane or a MachineDeployment, and the cluster has none.
+  do: Choose another scope. With an unsupported control plane, use `--scope workers`.
+health-check:
+  means: A MachineHealthCheck could delete a machine that is still booting or being updated in place. Without remediation, a run only
+    warns. Your own health checks have the tag [check](#check).
+  do: Set its startup timeout to `0`, or to at least `stuckAfter`. Its other timeouts must outlast an in-place update.
+hold:
+  means: The Cluster has the annotation `capi-rollout/hold`. In enforce mode, an active run ends after the current machine.
+  do: Remove the annotation once the reason in its value no longer applies.
+identity:
+  means: An object that the run follows was deleted or recreated.
+  do: Check that this was intended before you submit another run.
+last-run:
+  means: The last run for the same specs exceeded the budget, timed out, or failed after a remediation.
+  do: Check the machines, and pass `--acknowledge`.
+max-surge:
+  means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
+  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage.
+max-unavailable:
+  means: A MachineDeployment's `maxUnavailable` does not come to exactly one machine.
+  do: Set `maxUnavailable` to `1` in git.
+parallel-deployments:
+  means: In watch mode, more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
+    removes or renames a pool.
+  do: Change one pool per commit, or pause them and resume one at a time. **Pruning a pool deletes all its machines**, so scale it down first.
+paused:
+  means: The Cluster, a pool, a MachineSet or a Machine is paused. An active run waits instead of failing.
+  do: Run `capi-rollout release` if `brake` set the pause. Otherwise remove the annotation, or `paused` in the spec.
+provider:
+  means: The control plane does not match `controlPlaneProvider` or cannot be gated, or `maxRemediations` is set for a kubeadm cluster.
+  do: Correct the named key in `rollout.yaml`, and run `capi-rollout install`.
+    **Until then the gate may not hold the control plane**, so pause it if it is rolling.
+replicas:
+  means: In watch mode, the `replicas` of a rolling pool changed during the run.
+  do: Wait until the pool has the new number of machines.
+shared-budget:
+  means: In watch mode, the control plane and the workers are both outdated, but share one budget.
+  do: Change them in separate commits, or pass `--budget-scope scope`.
+strategy:
+  means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only workers in enforce mode may use `OnDelete`.
+  do: Use `RollingUpdate` without a surge, or exempt the pool.
+stuck-after:
+  means: The run would time out before it remediates, because `stuckAfter` is not shorter than its timeout.
+  do: Lower `--stuck-after`, or raise `--control-plane-timeout` and `--workers-timeout`.
+
+# Informational messages
+act:
+  means: The run reports a reboot or a delete, and its outcome.
+  do: Act only if the machine does not recover.
+clock:
+  means: The API server's clock has jumped, or a Machine has a timestamp in the future. If this continues for 10 minutes, the run can exit
+    with code 4.
+  do: Compare the clocks of the management cluster's hosts with `chronyc tracking` or `talosctl time`.
+credential:
+  means: Remediation is off, because the Talos credential has expired, is unreadable or has the wrong role.
+  do: Renew it with `talosctl config new --roles os:operator`, and update the Secret. An active run picks it up.
+drain:
+  means: With the community Talos provider, a control-plane machine is being drained, and is still an etcd member.
+  do: Let the listed pods be evicted. To limit the wait, set `nodeDrainTimeoutSeconds` on the TalosControlPlane, not on the Machine.
+    **A timeout also ends a drain that storage blocks to protect its data.**
+etcd-hook:
+  means: A drained control-plane machine waits for the provider to remove its etcd member.
+  do: Wait. This takes seconds, or two minutes if the provider cannot reach etcd.
+in-place:
+  means: A machine is settling after an in-place update or was skipped by one, or the gate does not hold such updates.
+  do: Wait for a machine that is settling. For the other cases, see [Providers](providers.md).
+newest-spec:
+  means: The spec changed during the run, which now follows the newer one.
+  do: You need not act.
+no-effect:
+  means: In a run, a machine, pool or waiver that you named matches nothing that the run can act on. In `plan`, an edit
+    [does less than it seems to](design/decisions.md#which-edits-replace-machines).
+  do: Correct or remove the name; `--machine` cannot replace a machine that is up to date. To bring an edit to existing machines, point
+    the pool at a template with a new name.
+note:
+  means: The run warns of something in the objects that it reads.
+  do: Check the object that the message names.
+quorum-hold:
+  means: The provider holds a deletion, because too few other etcd members are healthy.
+  do: Repair the other members. **Do not remove the hook's annotation, or the machine is wiped while etcd needs its vote.**
+required-condition:
+  means: A Ready machine counts as unavailable, because one of `requiredConditions` is not True.
+  do: Check whatever sets the condition. If only workers have it, require it as `workers:TYPE`.
+stuck-deletion:
+  means: A Machine has been in deletion for `stuckAfter`, or for the timeout if that is shorter.
+  do: Follow the printed remedies from the top.
+    **Storage may block a drain to protect a last copy. Never remove the Machine's finalizer or an etcd hook.**
+unserved-hook:
+  means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.
+  do: Check that the provider runs, and that nothing is paused. It serves one deletion at a time, and none while a deleting Machine lacks
+    the hook.
+update-failed:
+  means: An in-place update has failed, and Cluster API keeps retrying it.
+  do: Fix the error in the core controller's log. If the spec is wrong, correct it and delete the Machine.
+    **First check etcd's quorum, and that the machine's data exists elsewhere.**
+window:
+  means: No maintenance window is open, or too little of it is left. In watch mode, the rollout goes on regardless.
+  do: Wait for the next window. Lengthen it if your hooks or the controller's back-off would use it up.
+
+# Blocked remediation
+R-before:
+  means: The machine was down before the run started.
+  do: Repair it yourself.
+R-budget:
+  means: "`maxRemediations` is used up for 24 hours or for this spec. The run fails."
+  do: Repair the machine, and submit a run.
+R-data:
+  means: The machine may have a last copy, another replacement is open, or a check fails.
+  do: Wait, or repair the machine or the check's cause. **Deleting the Machine can lose data.**
+R-deleting:
+  means: A peer or the Cluster is being deleted.
+  do: Wait, or unblock that deletion.
+R-foreign:
+  means: The machine, or a control-plane machine, belongs to no pool.
+  do: See [G6](#g6).
+R-hands-off:
+  means: The Machine has `skip-remediation` or `remediate-machine`, a MachineHealthCheck handles it, or its Node is Ready.
+  do: Check its conditions. **A closed readiness gate can mean that storage is rebuilding.**
+R-hold:
+  means: The Cluster has the hold annotation.
+  do: See [hold](#hold).
+R-hook:
+  means: The Machine lacks the community Talos provider's etcd hook, or the hook is busy with a peer.
+  do: Check that the provider runs, at v0.9 or later.
+R-identity:
+  means: Another host responds at the address of the machine or a peer.
+  do: Look for a duplicate or changed address.
+R-infrastructure:
+  means: The infrastructure is not ready, so a new machine would wait for the same server.
+  do: Check the server's power and BMC.
+R-ladder:
+  means: No allowed action is left to try. The run fails.
+  do: Repair the machine, and submit a run.
+R-maintenance:
+  means: The machine's certificate has an unknown CA. It is unconfigured, or belongs to another cluster.
+  do: Check its console.
+R-memory:
+  means: The state of an earlier pod of this run was too large to save.
+  do: Stop the run, and submit another.
+R-others:
+  means: A peer is missing, or is not known to be available.
+  do: Bring the peer back.
+R-own-node:
+  means: The run's own pod is on the machine.
+  do: Cordon the Node, and delete the pod.
+R-paused:
+  means: An object is paused, so no new machine would be created.
+  do: See [paused](#paused).
+R-refused:
+  means: Talos rejected a reboot in the last 10 minutes.
+  do: Wait. The run tries three times.
+R-restored:
+  means: The management cluster was restored during the run.
+  do: Compare it with git, stop the run, and submit another.
+R-sight:
+  means: The connection or the clocks have not been stable for 60 s, or Talos reports the machine as healthy.
+  do: See [G4](#g4), and check that Cluster API's controllers run.
+R-silence:
+  means: A peer does not respond on the Talos API, or the machine's own response is inconclusive.
+  do: Test it with `talosctl -n ADDRESS version`.
+R-stage:
+  means: The machine booted less than `stuckAfter` ago, or it or a peer is installing, upgrading, resetting or in maintenance mode.
+  do: Wait, or check its console.
+R-successor:
+  means: Cluster API would not create a new machine now, or that machine would not start.
+  do: Finish or revert the control plane's upgrade, or fix the named precondition.
+R-updating:
+  means: The machine or a peer is being updated in place.
+  do: Wait until it has been Ready for 90 s.
+R-withheld:
+  means: Just before the action, the machine changed, the run lost its Lease or stopped, or a call failed.
+  do: Wait for the next attempt.
+Q-alarm:
+  means: An etcd member reports an alarm or an error.
+  do: Fix its cause, and disarm the alarm.
+Q-leader:
+  means: A member has no leader, or the members follow different leaders.
+  do: If it lasts, check the network between them.
+Q-learner:
+  means: A member is a learner, or has not started.
+  do: Wait for it to join.
+Q-lists:
+  means: The members report different member lists.
+  do: If it lasts, check the network between them.
+Q-member:
+  means: Another machine does not list itself as a voting member.
+  do: Read that machine's etcd log.
+Q-others:
+  means: There is no other control-plane machine to ask.
+  do: Repair the machine. **Do not delete it.**
+Q-silent:
+  means: Another machine's etcd does not respond.
+  do: Repair that member first.
+Q-unmatched:
+  means: The members and the machines do not match by name and peer URL.
+  do: Look for a member whose machine is gone.
+Q-voters:
+  means: Fewer than two voting members would remain.
+  do: Repair the machine. **Do not delete it.**
+
+# verify and plan
+build:
+  means: A kustomization does not build, or an applied path does not exist.
+  do: Correct the named file or path.
+cluster-name:
+  means: "`rollout.yaml` names a Cluster that is not in the repository, while another Cluster has no entry."
+  do: Correct the name, and export again. **A cluster without an entry is not gated.**
+health-override:
+  means: Argo CD or Flux waits for healthy MachineDeployments before it applies the control plane, so an upgrade deadlocks.
+  do: Add the [health override](gitops.md) to `argocd-cm`. With Flux, remove the named `wait` or health check.
+immutable:
+  means: The commit edits a template or a field that cannot be changed.
+  do: Restore the field, or give the template a new name and refer to that.
+lock:
+  means: The WorkflowTemplate lacks the mutex that keeps two runs off one cluster.
+  do: Run `capi-rollout export`.
+malformed:
+  means: A field has an invalid type or value, or a field, kind or API group is misspelt.
+  do: Correct the named line.
+md-upsert:
+  means: A trigger starts a run when a MachineDeployment changes. Only the control plane may do that.
+  do: Run `capi-rollout export`, and submit runs for workers yourself.
+namespace:
+  means: A build forces objects into another namespace, which breaks their permissions and references.
+  do: Set `metadata.namespace` on each object instead.
+not-yaml:
+  means: A file is not valid YAML, or repeats a key.
+  do: Correct the named line.
+plaintext-secret:
+  means: A Secret is in the repository unencrypted.
+  do: Encrypt it with SOPS. If it was pushed, replace the credential.
+protect:
+  means: The setting `protect` will reject the commit's deletion or scale-down, or hold the scale-down until you submit a run.
+    `doctor` has a [check](#checks-of-doctor) of the same name.
+  do: Scale down one machine at a time, and delete a pool only once it is empty. **Removing several machines at once can lose data.**
+provider-version:
+  means: The kubeadm provider is too old for the new Kubernetes version. It omits a ClusterRoleBinding, and the rollout gets stuck.
+  do: First upgrade the provider to at least 1.11.11, 1.12.8 or 1.13.2.
+reference:
+  means: An object refers to a template, Cluster, control plane or host that is not in the repository.
+  do: Add it, or correct the name.
+safeguard:
+  means: The commit removes a key such as `protect` or `storage` from `rollout.yaml`.
+  do: Restore the key. If you mean to **give up that protection**, set it to `false` or `[]`.
+secret-build:
+  means: An encrypted Secret would not reach the cluster, or would arrive still encrypted.
+  do: With Argo CD, list it in a ksops generator, and enable plugins. With Flux, list it in `resources`, and set `decryption`.
+talos-patch:
+  means: A Talos patch is invalid, or removes the machine configuration.
+  do: Correct the [patch](configuration.md#talos-patches).
+talos-version:
+  means: The Kubernetes version, the installer and `talosVersion` do not fit together.
+  do: Choose versions from the support matrix of Talos.
+teardown:
+  means: The commit removes a host in use, a Namespace or CRD that has machines, or a cluster together with its protection.
+  do: Restore the object, or remove its machines in an earlier commit. **The gate cannot stop these deletions, and they can wipe several
+    hosts at once.**
+twice:
+  means: An object is defined or applied twice.
+  do: Keep one definition, and let one Application, Kustomization or HelmRelease apply it.
+unlisted:
+  means: No kustomization lists the object, so it is never applied.
+  do: Add its file to `resources`, or delete it.
+unread:
+  means: The command [cannot evaluate a source](design/decisions.md#limits-of-verify), such as a plugin or a remote chart.
+  do: Run the printed command, or review that source yourself. **It may replace machines.**
+waves:
+  means: The objects would be applied in the wrong order.
+  do: Use sync waves or `dependsOn` to apply the bootstrap template first, then the MachineDeployment, and then the control plane.
