@@ -23,41 +23,38 @@ markdown_extensions:  # only what a forge renders too
 nav:
   - Start:
       - Overview: README.md
+      - docs/how-it-works.md
       - docs/install.md
       - docs/your-first-upgrade.md
-      - docs/how-it-works.md
       - Migrating: docs/migrating.md
-      - docs/safety.md
-      - docs/a-failed-rollout.md
-  - Guides:
-      - docs/checks.md
+      - docs/limits.md
+  - Set up:
       - docs/storage.md
-      - docs/hooks.md
-      - docs/python.md
+      - docs/checks.md
       - docs/scheduling.md
+      - docs/alerts.md
       - docs/gitops.md
       - docs/pull-requests.md
       - docs/providers.md
       - docs/hosts.md
-      - docs/alerts.md
+  - Extend:
+      - docs/hooks.md
+      - docs/python.md
+      - docs/examples.md
+  - Operate:
+      - docs/a-failed-rollout.md
       - docs/troubleshooting.md
       - docs/repair.md
       - docs/stop-and-override.md
+      - docs/upgrade-and-uninstall.md
   - Reference:
       - docs/cli.md
       - docs/configuration.md
       - docs/rules.md
       - docs/python-reference.md
-      - docs/examples.md
-      - docs/special-cases.md
-      - docs/glossary.md
       - docs/compatibility.md
-      - docs/tested-with.md
   - Project:
       - CHANGELOG.md
       - SECURITY.md
       - CONTRIBUTING.md
-      - docs/architecture.md
-      - docs/design/decisions.md
-      - docs/benchmarks.md
-      - Test cluster: ci/cluster/README.md
+      - Design: docs/design/README.md

@@ -1,4 +1,4 @@
-"""What must be true of every new permit, checked just before it is written. docs/safety.md explains each invariant.
+"""What must be true of every new permit, checked just before it is written. docs/design/safety.md explains why.
 
 This is a second opinion. It reads only the listed objects and the parameters, and shares no logic with the gate's
 holds, which are stricter. So a violation is a bug in the holds, and never a reason to wait.

@@ -1,4 +1,4 @@
-"""Data types for rounds (see docs/glossary.md).
+"""Data types for rounds (see docs/how-it-works.md).
 
 The `control-plane` or `workers` step requests rounds by listing them in the Lease. It reads their progress from the
 Workflow's status.

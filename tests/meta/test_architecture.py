@@ -67,8 +67,8 @@ def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_inst
 
 
 def test_paths_in_architecture_page_exist() -> None:
-    """Every path in docs/architecture.md that has a folder exists."""
-    page = (ROOT / "docs/architecture.md").read_text()
+    """Every path in docs/design/architecture.md that has a folder exists."""
+    page = (ROOT / "docs/design/architecture.md").read_text()
     named = re.findall(r"`((?:guards|workflows|tests|docs|overlay|scripts)/[^` ]+)", page)
     assert len(named) > 20
     assert [path for path in named if not (ROOT / path).exists()] == []

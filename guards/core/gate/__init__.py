@@ -10,6 +10,6 @@
 `conditions` has one module for each subject of a hold or a wait. `machines` has the facts below them: `health`
 classifies a machine, `accounting` counts what every usable permit could remove, and `tracking` follows replacements.
 
-docs/safety.md shows how a wanted permit is checked, written and enforced. `guards.core.explain` only reports: it cannot
+docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.explain` only reports: it cannot
 cause a permit.
 """

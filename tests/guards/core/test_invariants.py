@@ -1,4 +1,4 @@
-"""The second check, tested against "The invariants" in docs/safety.md. Each test's name begins with its invariant.
+"""The second check, tested against "The invariants" in docs/design/safety.md. Each name begins with its invariant.
 
 Every pool has three replicas unless a test changes that. `CP_1` and `WORKER` each take one machine.
 """

@@ -5,10 +5,8 @@ Its links are checked with the other docs.
 
 import os
 import re
-import shlex
-import shutil
+import runpy
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -18,7 +16,7 @@ from tests.meta.docs.test_docs import MANUAL
 ROOT = Path(__file__).parents[3]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
-NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "docker", "python -m workflows")
+NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "docker", "mkdir")
 
 
 def runnable() -> list[str]:
@@ -36,42 +34,20 @@ def test_readme_begins_with_the_demo_and_test_commands() -> None:
 
 
 @pytest.mark.thorough
-def test_config_and_hook_of_the_readme_export_a_gate_with_the_hook_and_the_storage_step(tmp_path: Path) -> None:
-    for language, name in (("yaml", "rollout.yaml"), ("python", "hooks.py")):
-        (text,) = re.findall(rf"```{language}\n(.*?)```", README, re.DOTALL)
-        assert len(text.splitlines()) <= 10
-        (tmp_path / name).write_text(text)
-    (export,) = (line for line in SHELL if " export " in line)
-    environment = os.environ | {"PYTHONPATH": str(ROOT), "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-    subprocess.run(["sh", "-ec", export], cwd=tmp_path, env=environment, check=True)
-    template = (tmp_path / "overlay/management/argo-workflows/capi-rollout-workflowtemplate.yaml").read_text()
-    assert "hook-after-machine-smoke-test" in template
-    assert "hook-after-machine-storage-rook" in template
-    assert (tmp_path / "overlay/management/capi-rollout/gate-policy.yaml").exists()
-
-
-@pytest.mark.thorough
-def test_plan_of_a_patch_upgrade_of_the_example_begins_as_shown(tmp_path: Path) -> None:
-    def shell(script: str) -> str:
-        environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(tmp_path / "none")}
-        return subprocess.check_output(["sh", "-ec", script], cwd=tmp_path, env=environment, text=True)
-
-    commit = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm change"
-    pools = shutil.copytree(ROOT / "overlay/management/homelab", tmp_path / "homelab")
-    shell(f"git init -q; {commit}; git update-ref refs/remotes/origin/main HEAD")
-    for path in pools.glob("*.yaml"):
-        path.write_text(path.read_text().replace("version: v1.36.1", "version: v1.36.2"))
-    shell(commit)
-    (shown,) = re.findall(r"```text\n(.*?)```", README, re.DOTALL)
-    (plan,) = (line for line in SHELL if "plan --git" in line)
-    assert shell(plan.replace("capi-rollout", f"{shlex.quote(sys.executable)} -P -m workflows")).startswith(shown)
+def test_python_blocks_work_with_the_example_config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (addition,) = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
+    monkeypatch.chdir(tmp_path)
+    Path("rollout.yaml").write_text((ROOT / "rollout.yaml").read_text() + addition)
+    Path("readme.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", README, re.DOTALL)))
+    names = runpy.run_path("readme.py")
+    assert "capi-rollout-submitter" in names["workflow"].to_yaml()
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:
     page = (ROOT / "docs/install.md").read_text(encoding="utf-8")
-    released, from_source = re.findall(r"```sh\n(.*?)\n```", page, re.DOTALL)[:2]
-    assert released in README
-    assert from_source in README
+    build, install = re.findall(r"```sh\n(.*?)\n```", page, re.DOTALL)[:2]
+    assert build in README
+    assert install in README
 
 
 def test_readme_table_lists_every_docs_page() -> None:

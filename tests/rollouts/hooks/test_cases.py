@@ -1,4 +1,4 @@
-"""Tests of each special case listed in docs/hooks.md, and of hooks combined with maintenance windows and approvals."""
+"""Tests of each special case of hooks, and of hooks combined with maintenance windows and approvals."""
 
 import pytest
 

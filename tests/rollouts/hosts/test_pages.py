@@ -18,7 +18,7 @@ pytestmark = pytest.mark.thorough
 
 @dataclass(frozen=True)
 class Case:
-    """A row of the table in docs/hosts.md."""
+    """A case in which a freed host needs a person."""
 
     cause: Callable[[Scene], object]
     due: Callable[[Scene], float]

@@ -291,7 +291,7 @@ WAITS = {"window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL, "missing-te
 @pytest.mark.parametrize("rule", WAITS)
 def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
     """Check that a waiting run sends at most 15 API requests a minute, not counting Lease renewals, as in
-    docs/benchmarks.md.
+    docs/design/benchmarks.md.
     """
     names, counts, written = [f"w{number}" for number in range(pools)], [], []
     lab = Probing(*names, workers=dict.fromkeys(names, 1))

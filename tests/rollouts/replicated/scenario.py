@@ -119,7 +119,7 @@ class Scenario:
 
 
 def draw(seed: int) -> Scenario:
-    """Add delays up to the limits of docs/safety.md. Each begins at its own anchor, or with another disturbance."""
+    """Add delays up to the limits of docs/design/safety.md. Each begins at its anchor, or with another disturbance."""
     scenario, random = draw_without_delays(seed), Random(f"delays {seed}")
     if random.random() < 0.12:
         scenario = replace(scenario, settings=replace(scenario.settings, admission_lag=random.choice((3, LONGEST_LAG))))

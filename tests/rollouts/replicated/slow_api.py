@@ -1,4 +1,4 @@
-"""An API server that is slow for a while, within what docs/safety.md assumes."""
+"""An API server that is slow for a while, within what docs/design/safety.md assumes."""
 
 from dataclasses import dataclass
 from random import Random

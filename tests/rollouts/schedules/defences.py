@@ -1,4 +1,4 @@
-"""Patch one of the protocol's defences out. docs/safety.md lists them."""
+"""Patch one of the protocol's defences out. docs/design/safety.md lists them."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 LATE_WRITE, CACHE_DELAY = 34, 6
-"""What docs/safety.md assumes, in seconds: how late a write is stored, and how stale the policy's cache is."""
+"""What docs/design/safety.md assumes, in seconds: how late a write is stored, and how stale the policy's cache is."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Each defence of docs/safety.md has a schedule that is safe with it, and a counterexample without it."""
+"""Each defence of docs/design/safety.md has a schedule that is safe with it, and a counterexample without it."""
 
 import pytest
 

@@ -72,7 +72,7 @@ def put(management: Management, kind: str, name: str, version: str = "v1", **con
 def serving(management: Management) -> Iterator[Server]:
     """Start Argo Server as in docs/compatibility.md. It listens on all addresses and requires a token."""
     page = (ROOT / "docs/compatibility.md").read_text(encoding="utf-8")
-    (snippet,) = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
+    (snippet,) = re.findall(r"```yaml\n(data:\n  columns:.*?)```", page, re.DOTALL)
     settings = put(management, "ConfigMap", NAME, **yaml.safe_load(snippet))
     try:
         with listening(management, "--namespaced", "--configmap", settings) as server:

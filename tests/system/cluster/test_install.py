@@ -1,4 +1,4 @@
-"""From a release on loopback, the README's commands lead from an empty folder to a gated cluster, and back.
+"""From a release on loopback, the manual's commands lead from an empty folder to a gated cluster, and back.
 
 `install` is limited to one Cluster, because other tests share the management cluster. The controllers here have no
 Deployments, so test_install_steps.py covers the sync period.
@@ -35,8 +35,8 @@ from workflows.site import load
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow it down
 
-README = (ROOT / "README.md").read_text(encoding="utf-8")
-(COMMANDS,) = re.findall(r"```sh\n(pipx install capi-rollout.*?)```", README, re.DOTALL)
+PAGE = (ROOT / "docs/install.md").read_text(encoding="utf-8")
+(COMMANDS,) = re.findall(r"```sh\n(pipx install capi-rollout.*?)```", PAGE, re.DOTALL)
 PIPX, INSTALL, DRILL = (line.partition("#")[0].strip() for line in COMMANDS.splitlines())
 OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"

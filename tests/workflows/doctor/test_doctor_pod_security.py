@@ -86,7 +86,8 @@ def test_generated_event_bus_that_runs_as_root_is_reported(
 def test_documented_setting_passes_and_is_that_of_the_test_cluster(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
-    (block,) = re.findall(r"```yaml\n(data:\n  executor:.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)
+    page = (ROOT / "docs/compatibility.md").read_text()
+    (block,) = re.findall(r"```yaml\n(data:\n  executor:.*?)```", page, re.DOTALL)
     set_label(cluster, "enforce=restricted")
     setting = {key: yaml.safe_load(value) for key, value in yaml.safe_load(block)["data"].items()}
     configure(cluster, setting)

@@ -178,5 +178,3 @@ def test_documented_ci_examples_use_existing_inputs_hook_ids_and_required_fields
     assert steps[0]["with"]["fetch-depth"] == 0
     (repos,) = [each["repos"] for each in blocks if "repos" in each]
     assert [each["id"] for each in repos[0]["hooks"]] == [HOOK["id"]]
-    (flux,) = [each for each in blocks if each.get("kind") == "Kustomization"]
-    assert flux["spec"]["dependsOn"] == [{"name": "verify"}]

@@ -1,6 +1,6 @@
 """The rules of the gate's admission policy, in CEL. A request is admitted only if each of them is true.
 
-Each rule begins with the requests that it is not about. docs/safety.md says what it defends against.
+Each rule begins with the requests that it is not about. docs/design/safety.md says what it defends against.
 """
 
 from guards.kube.access import ROLLOUT_PERMIT

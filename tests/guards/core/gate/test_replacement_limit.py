@@ -1,4 +1,4 @@
-"""How removals that have no record yet count towards the limit of open replacements (docs/safety.md)."""
+"""How removals that have no record yet count towards the limit of open replacements (docs/design/safety.md)."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""When hooks must run again, and which holds are attributed to them (docs/special-cases.md)."""
+"""When hooks must run again, and which holds are attributed to them."""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -1,0 +1,83 @@
+"""docs/your-first-upgrade.md and docs/a-failed-rollout.md show what the product prints.
+
+Update the pages: UPDATE_GOLDEN=1 scripts/test tests/meta/docs/test_shown_output.py. Then check that their prose
+still fits.
+"""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.meta.docs.failed_rollout import POOL, Homelab
+
+pytestmark = pytest.mark.thorough
+
+ROOT = Path(__file__).parents[3]
+OUTPUT = re.compile(r"(?:(?<=```text\n)|(?<=```diff\n)).*?(?=```)", re.DOTALL)
+COMMAND = re.compile(r"```sh\n(.*)\n```")
+MINUTE = 60
+
+
+def assert_shown(page: Path, outputs: list[str]) -> None:
+    printed = [f"{output}\n" for output in outputs]
+    if os.environ.get("UPDATE_GOLDEN") == "1":
+        blocks = iter(printed)
+        page.write_text(OUTPUT.sub(lambda _: next(blocks), page.read_text(encoding="utf-8")), encoding="utf-8")
+    assert OUTPUT.findall(page.read_text(encoding="utf-8")) == printed
+
+
+def diff_and_plan(repository: Path) -> list[str]:
+    """Commit a patch upgrade of the example cluster. Return its diff, and the beginning of its plan."""
+
+    def shell(script: str) -> str:
+        environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(repository / "none")}
+        environment["GIT_CONFIG_GLOBAL"] = os.devnull
+        return subprocess.check_output(["sh", "-ec", script], cwd=repository, env=environment, text=True)
+
+    commit = "git add -A; git -c user.name=a -c user.email=a@example.org commit -qm change"
+    management = shutil.copytree(ROOT / "overlay/management", repository / "management")
+    shell(f"git init -q; {commit}; git update-ref refs/remotes/origin/main HEAD")
+    for path in management.glob("homelab/*.yaml"):
+        path.write_text(path.read_text().replace("version: v1.36.1", "version: v1.36.2"))
+    shell(commit)
+    diff = shell("git diff -U2 origin/main | grep -vE '^(diff|index|@@) '")
+    arguments = "plan --git origin/main.."
+    plan = shell(f"{shlex.quote(sys.executable)} -P -m workflows {arguments}")
+    return [diff.rstrip(), f"$ capi-rollout {arguments}\n" + "\n\n".join(plan.split("\n\n")[:3]).rstrip()]
+
+
+def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: Path) -> None:
+    page, homelab = ROOT / "docs/your-first-upgrade.md", Homelab()
+    (submit,) = COMMAND.findall(page.read_text(encoding="utf-8"))
+    homelab.git.commit("cp", POOL)
+    homelab.cluster.advance(5)
+    homelab.cluster.after(15 * MINUTE, homelab.type, "capi-rollout status --cluster homelab")
+    assert homelab.submit(submit).exit == 0
+    homelab.type("capi-rollout report --cluster homelab", paragraphs=2)
+    typed = [text for text in homelab.shown if text.startswith("$ ")]
+    assert_shown(page, [*diff_and_plan(tmp_path), *typed])
+
+
+def test_failed_rollout_shows_the_output_of_each_command() -> None:
+    page, homelab = ROOT / "docs/a-failed-rollout.md", Homelab()
+    first, second = COMMAND.findall(page.read_text(encoding="utf-8"))
+    homelab.git.commit(POOL, bad=(POOL, "never-ready"))
+    homelab.cluster.advance(5)
+    for command in ("status", "explain"):
+        homelab.cluster.after(45 * MINUTE, homelab.type, f"capi-rollout {command} --cluster homelab")
+    assert homelab.submit(first).exit == 4
+    assert [list(departure.machines) for departure in homelab.history.departures] == [["workers-1"]]
+
+    homelab.cluster.advance(5 * MINUTE)
+    homelab.git.commit(POOL)
+    homelab.cluster.advance(MINUTE)
+    assert second in homelab.terminal.run("capi-rollout explain --cluster homelab").text
+    assert homelab.submit(second).exit == 0
+    homelab.type("capi-rollout report --cluster homelab", paragraphs=2)
+    assert_shown(page, [text for text in homelab.shown if text.startswith("$ ")])
