@@ -10,6 +10,8 @@ from markdown_it.token import Token
 FORGE = MarkdownIt("commonmark").enable("table")
 LISTS = ("bullet_list_open", "ordered_list_open")
 MARKER = re.compile(r" *([-*+]|\d+[.)]) *")
+NESTED_KEY = re.compile(r"### [a-z]\w*(?:\[\])?\.([\w\[\]]+)")
+"""A heading such as `checks[].objects`. The table of contents has room only for its last part."""
 
 
 def translated(text: str) -> str:
@@ -17,7 +19,10 @@ def translated(text: str) -> str:
     tokens = FORGE.parse(text)
     lines = text.split("\n")
     for number, anchor in anchors(tokens):
-        lines[number] += f" {{#{anchor}}}"
+        key = NESTED_KEY.fullmatch(lines[number])
+        label = f' data-toc-label="{key[1]}"' if key else ""
+        lines[number] += f" {{#{anchor}{label}}}"
+    _unescape_bars(tokens, lines)
     _indent_lists(tokens, lines)
     for token in tokens:
         # On a forge these blocks may interrupt a paragraph. Here they would become a part of it.
@@ -37,6 +42,14 @@ def anchors(tokens: list[Token]) -> Iterator[tuple[int, str]]:
         anchor = re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-")
         yield token.map[0], f"{anchor}-{seen[anchor]}" if seen[anchor] else anchor
         seen[anchor] += 1
+
+
+def _unescape_bars(tokens: list[Token], lines: list[str]) -> None:
+    """A forge needs a backslash before a bar in a table's code. Python-Markdown would show that backslash."""
+    for token in tokens:
+        if token.type == "tr_open" and token.map:
+            row = token.map[0]
+            lines[row] = re.sub("`[^`]*`", lambda code: code[0].replace("\\|", "|"), lines[row])
 
 
 def _indent_lists(tokens: list[Token], lines: list[str]) -> None:

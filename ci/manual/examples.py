@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 LANGUAGES = {".py": "python", ".yaml": "yaml", ".sh": "sh"}
+FULL_WIDTH = "---\nhide: [toc]\n---\n"
 
 
 def is_example(path: Path) -> bool:
@@ -18,4 +19,4 @@ def write_example(root: Path, path: Path, folder: Path) -> None:
     page = folder / f"{path}.md"
     page.parent.mkdir(parents=True, exist_ok=True)
     block = f"{fence}{LANGUAGES[path.suffix]}\n{source.rstrip()}\n{fence}"
-    page.write_text(f"# {path.as_posix()}\n\n{block}\n", encoding="utf-8")
+    page.write_text(f"{FULL_WIDTH}# {path.as_posix()}\n\n{block}\n", encoding="utf-8")

@@ -249,7 +249,8 @@ max-unavailable:
 parallel-deployments:
   means: In watch mode, more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
     removes or renames a pool.
-  do: Change one pool per commit, or pause them and resume one at a time. **Pruning a pool deletes all its machines**, so scale it down first.
+  do: Change one pool per commit, or pause them and resume one at a time. **Pruning a pool deletes all its machines**, so first scale it
+    down, one machine at a time.
 paused:
   means: The Cluster, a pool, a MachineSet or a Machine is paused. An active run waits instead of failing.
   do: Run `capi-rollout release` if `brake` set the pause. Otherwise remove the annotation, or `paused` in the spec.

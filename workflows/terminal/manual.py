@@ -40,7 +40,7 @@ def cli_reference(root: Any, exit_codes: str) -> str:
         "## Shared options",
         _options(groups["Shared options"]),
         "## Run parameters",
-        "Below each flag is the parameter's name in Python and in `argo submit -p NAME=VALUE`. Most can have a default "
+        "Below each flag is the parameter's name, as in `argo submit -p NAME=VALUE`. Most can have a default "
         "in [the config file](configuration.md#parameters). Durations look like `90s` or `1h30m`.",
         _run_parameters(common),
         "## Exit codes",

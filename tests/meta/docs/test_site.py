@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ci.manual.__main__ import HERE, build
-from ci.manual.dialect import FORGE, anchors
+from ci.manual.dialect import FORGE, anchors, translated
 from ci.manual.sources import stage
 from tests.meta.docs.test_docs import MANUAL, PAGES, ROOT
 
@@ -78,6 +78,10 @@ def test_linked_example_becomes_a_page_with_its_whole_source(tmp_path: Path) -> 
     stage(root, tmp_path / "pages", None)
     assert "[the example](examples/hook.py.md)" in (tmp_path / "pages/README.md").read_text()
     assert FORGE.parse((tmp_path / "pages/examples/hook.py.md").read_text())[-1].content == source
+
+
+def test_bar_in_a_table_keeps_its_backslash_only_outside_code() -> None:
+    assert translated("| A |\n|---|\n| `a\\|b` c\\|d |").endswith("| `a|b` c\\|d |")
 
 
 def test_folder_with_other_files_is_not_replaced(tmp_path: Path) -> None:
