@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 
 from guards.checks.credentials import Secrets, from_kubeconfig
@@ -24,29 +25,28 @@ class Accounts:
 
     def client(self, secret: str) -> Client:
         """Return a client for this cluster's kubeconfig in a Secret. Raises Refused if it is missing or invalid."""
-        where, folder = self._where(secret), self.folder / secret
+        source = self._source(secret)
+        folder = self.folder / secret
         folder.mkdir(exist_ok=True)
         try:
-            if not (kubeconfig := self.secrets(secret, self._key)):
-                raise Unusable(f"{where} is missing")
-            endpoint = from_kubeconfig(kubeconfig, where, folder)
+            kubeconfig = self.secrets(secret, self._key)
+            if not kubeconfig:
+                raise Unusable(f"{source} is missing")
+            endpoint = from_kubeconfig(kubeconfig, source, folder)
         except Unusable as error:
             raise self.refusal(str(error)) from error
         return Client(Connection(self._key, "", lambda: endpoint), sleep=self.sleep)
 
     def require(self, client: Client, secret: str, grants: Iterable[Grant]) -> None:
         """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
-        asked = (
-            (verb, grant.group, resource, grant.namespace, name)
-            for grant in grants
-            if not grant.advisory
-            for resource in grant.resources
-            for verb in grant.verbs
-            for name in grant.names or ("",)
-        )
-        for verb, group, resource, namespace, name in asked:
-            if not client.allowed(verb, group, resource, namespace, name):
-                raise self.refusal(f"{self._where(secret)} may not {verb} {resource} in {namespace or 'the cluster'}")
+        for grant in grants:
+            if grant.advisory:
+                continue
+            names = grant.names or ("",)  # the empty name asks about every object
+            for resource, verb, name in product(grant.resources, grant.verbs, names):
+                if not client.allowed(verb, grant.group, resource, grant.namespace, name):
+                    scope = grant.namespace or "the cluster"
+                    raise self.refusal(f"{self._source(secret)} may not {verb} {resource} in {scope}")
 
     def refusal(self, cause: str) -> Refused:
         connect = cli_hint("connect", self.values["cluster"], self.values["namespace"])
@@ -56,5 +56,5 @@ class Accounts:
     def _key(self) -> str:
         return talosconfig_key(self.values["namespace"], self.values["cluster"])
 
-    def _where(self, secret: str) -> str:
+    def _source(self, secret: str) -> str:
         return f"key {self._key} of Secret {secret}"

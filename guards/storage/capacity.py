@@ -15,14 +15,14 @@ from guards.shared.storage import Entry
 class Capacity:
     """How many places for copies a system has after a replacement. The checks wait for the data to fill them."""
 
-    what: str
+    unit: str
     """The plural of what is counted, and where, such as `OSDs running on Node a`."""
     found: int
     wanted: int
     causes: tuple[Remedy, ...]
     """What to do about each likely cause of a shortage, the likeliest first."""
     lowering: Remedy | None = None
-    """How to want fewer, if `wanted` is a setting of the system. Its check would not heed our annotation."""
+    """How to lower `wanted`, if it is a setting of the system."""
     evidence: str = ""
     """What the system itself says about a shortage."""
 
@@ -36,15 +36,28 @@ def shortage(
     entry: Entry, values: Mapping[str, str], capacities: Iterable[Capacity], annotations: Mapping[str, str]
 ) -> tuple[str, tuple[Remedy, ...]] | None:
     """Return the cause and the remedies if capacity is missing. `annotations` are those of the successor's Node."""
-    machine, key = values["machine"], annotation_of(entry)
+    machine = values["machine"]
+    key = annotation_of(entry)
+    accepted = _accepted_count(annotations.get(key, ""), machine)
+    for capacity in capacities:
+        wanted = capacity.wanted
+        # If the number is a setting of the system, its check would keep failing in spite of the annotation.
+        if accepted is not None and not capacity.lowering:
+            wanted = min(wanted, accepted)
+        if capacity.found >= wanted:
+            continue
+        cause = f"the storage of {machine} has not come back: there are {capacity.found} of {wanted} {capacity.unit}"
+        if capacity.evidence:
+            cause += f"; {capacity.evidence}"
+        accept = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.found}"
+        on_purpose = Remedy(f"if you removed a disk on purpose, accept {capacity.found}", accept, Risk.SAFEGUARDS)
+        return cause, (*capacity.causes, capacity.lowering or on_purpose)
+    return None
+
+
+def _accepted_count(annotation: str, machine: str) -> int | None:
     # A Node object can outlive its machine, so the annotation names the replacement that it is for.
-    named, _, count = annotations.get(key, "").rpartition(":")
-    accepted = int(count) if named == machine and count.isdecimal() else None
-    for each in capacities:
-        wanted = each.wanted if accepted is None or each.lowering else min(each.wanted, accepted)
-        if each.found < wanted:
-            accept = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{each.found}"
-            on_purpose = Remedy(f"if you removed a disk on purpose, accept {each.found}", accept, Risk.SAFEGUARDS)
-            cause = f"the storage of {machine} has not come back: there are {each.found} of {wanted} {each.what}"
-            return "; ".join(filter(None, (cause, each.evidence))), (*each.causes, each.lowering or on_purpose)
+    annotated_machine, _, count = annotation.rpartition(":")
+    if annotated_machine == machine and count.isdecimal():
+        return int(count)
     return None

@@ -58,5 +58,5 @@ class Copies:
 
 def copies_of(entry: Entry, reader: Client) -> Copies:
     """Read a system's state with the read-only account. Raises KubeError."""
-    found: Copies = import_module(f"guards.storage.{entry.kind}.copies").copies(entry, reader)
-    return found
+    copies: Copies = import_module(f"guards.storage.{entry.kind}.copies").copies(entry, reader)
+    return copies

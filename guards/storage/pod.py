@@ -27,7 +27,8 @@ from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS, storage_secret
 from guards.storage.accounts import Accounts
 from guards.storage.profile import patience, profile_of
-from guards.storage.sequence import Sequence, persist
+from guards.storage.retry import retry
+from guards.storage.sequence import Sequence
 from guards.storage.steps import Call, Refused, system_of
 from guards.storage.trial import tried
 
@@ -64,59 +65,69 @@ class Pod:
             else:
                 result = self._run(entry, phase, values, only_access=verb == ACCESS)
         except Refused as refusal:
-            apart = verb.startswith(TRIAL)  # the row of a trial has a field for the command
-            self._fail(refusal.cause if apart else str(refusal))
-            self._output(refusal.command if apart else "")
-            if refusal.remedies:
-                self._output(
-                    encode_refusal(Refusal(refusal.cause, tuple(map(in_workload_cluster, refusal.remedies)))), OUTPUT
-                )
-            if values.get(SKIP):
-                _say(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
+            self._report_refusal(refusal, values, is_trial=verb.startswith(TRIAL))
             return Exit.REFUSED
         except Exception as error:
             self._fail(f"internal error: {error!r}")
             raise
         self._output(result)
-        _say(f"{entry.name} {verb}: done")
+        _log(f"{entry.name} {verb}: done")
         return Exit.DONE
 
     def _try(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
         with TemporaryDirectory() as folder:
-            return tried(entry, phase, Accounts(values, mounted(self.secrets), Path(folder), self.sleep), _say)
+            return tried(entry, phase, Accounts(values, mounted(self.secrets), Path(folder), self.sleep), _log)
 
     def _run(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
-        profile, secret = profile_of(entry), storage_secret(entry.kind)
+        profile = profile_of(entry)
+        changer_secret = storage_secret(entry.kind)
         if phase not in profile.steps:
             raise Refused(f"{entry.name} has no {phase} step in this image; next: capi-rollout export, then sync")
-        end, changes = self.monotonic() + patience(entry, phase), profile.steps[phase].changes
+        deadline = self.monotonic() + patience(entry, phase)
+        may_change = profile.steps[phase].changes
         with ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory()))
             accounts = Accounts(values, mounted(self.secrets), folder, self.sleep)
 
             @cache
-            def client(name: str) -> Client:
-                return stack.enter_context(closing(accounts.client(name)))
+            def client(secret: str) -> Client:
+                return stack.enter_context(closing(accounts.client(secret)))
 
             def changer() -> Client:
-                if not changes:
+                if not may_change:
                     raise Refused(f"the {phase} step of {entry.name} may not change anything", final=True)
-                return client(secret)
+                return client(changer_secret)
 
-            def verify() -> None:
-                """Find a missing permission while the machine is still there."""
-                if (only_access or changes) and phase is Phase.BEFORE_MACHINE and profile.changes_anything:
-                    accounts.require(client(secret), secret, profile.changes)
+            def verify_permissions() -> None:
+                # A missing permission must be found while the machine is still there.
+                is_before_removal = phase is Phase.BEFORE_MACHINE
+                has_changer_secret = only_access or may_change
+                if is_before_removal and has_changer_secret and profile.changes_anything:
+                    accounts.require(client(changer_secret), changer_secret, profile.changes)
                 try:
                     require_read_only(call.reader, f"the kubeconfig in Secret {KUBECONFIGS}")
                 except Unusable as error:
                     raise accounts.refusal(str(error)) from error
-                if phase is Phase.BEFORE_MACHINE and not only_access:
+                if is_before_removal and not only_access:
                     accounts.require(call.reader, KUBECONFIGS, profile.reads)
 
-            call = Call(entry, values, client(KUBECONFIGS), changer, self.sleep, _say)
-            persist(call, self.monotonic, verify, end)
-            return "" if only_access else Sequence(phase, call, system_of(entry), profile, self.monotonic).run(end)
+            call = Call(entry, values, client(KUBECONFIGS), changer, self.sleep, _log)
+            retry(call, self.monotonic, verify_permissions, deadline)
+            if only_access:
+                return ""
+            return Sequence(phase, call, system_of(entry), profile, self.monotonic).run(deadline)
+
+    def _report_refusal(self, refusal: Refused, values: Mapping[str, str], *, is_trial: bool) -> None:
+        if is_trial:  # the row of a trial has a field for the command
+            self._fail(refusal.cause)
+            self._output(refusal.command)
+        else:
+            self._fail(str(refusal))
+        if refusal.remedies:
+            remedies = tuple(in_workload_cluster(remedy) for remedy in refusal.remedies)
+            self._output(encode_refusal(Refusal(refusal.cause, remedies)), OUTPUT)
+        if values.get(SKIP):
+            _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
 
     def _output(self, result: str, name: str = "result") -> None:
         if result:
@@ -124,10 +135,10 @@ class Pod:
             (self.outputs / name).write_text(result)
 
     def _fail(self, text: str) -> None:
-        _say(text)
+        _log(text)
         with suppress(OSError):  # the exit code still reports the failure
             self.termination_log.write_text(printable(text, LONGEST_MESSAGE))
 
 
-def _say(text: str) -> None:
+def _log(text: str) -> None:
     print(f"{ServerClock().now():%m-%d %H:%M:%S} {printable(text, 8_000)}", flush=True)

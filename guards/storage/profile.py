@@ -46,10 +46,10 @@ class Profile:
 
 
 def patience(entry: Entry, phase: Phase) -> int:
-    """Return for how many seconds a step asks again after a refusal."""
+    """Return for how many seconds a step retries after a refusal."""
     return entry.grace_seconds + 600 if phase is Phase.AFTER_MACHINE else 300
 
 
 def profile_of(entry: Entry) -> Profile:
-    found: Profile = import_module(f"guards.storage.{entry.kind}.profile").profile(entry)
-    return found
+    profile: Profile = import_module(f"guards.storage.{entry.kind}.profile").profile(entry)
+    return profile

@@ -32,7 +32,9 @@ class Receipt:
 
     def text(self) -> str:
         """Return the receipt as JSON, compressed only if it must be. Raises Refused if the run would not store it."""
-        fields = {key: value for key, value in asdict(self).items() if key != "retried" or value}
+        fields = asdict(self)
+        if not self.retried:
+            del fields["retried"]
         text = json.dumps(fields, separators=(",", ":"))
         if len(text) > LONGEST_RESULT:
             text = _COMPRESSED + base64.b64encode(zlib.compress(text.encode(), 9)).decode()
@@ -62,8 +64,8 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
     if receipt.version != VERSION:
         raise Refused(f"{subject} has version {receipt.version}, but this release reads {VERSION}", final=True)
     if (receipt.entry, receipt.cluster, receipt.machine, receipt.node) != owner(entry, values):
-        seen = f"{receipt.entry} on {receipt.machine} (Node {receipt.node}) of {receipt.cluster}"
-        raise Refused(f"{subject} is another one, of {seen}", final=True)
+        actual_owner = f"{receipt.entry} on {receipt.machine} (Node {receipt.node}) of {receipt.cluster}"
+        raise Refused(f"{subject} is another one, of {actual_owner}", final=True)
     return receipt
 
 
@@ -74,13 +76,16 @@ def _parsed(text: str) -> Receipt:
 
 
 def other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
-    """Return the receipts of the replacement's other machines that had data. Their own steps report unreadable ones."""
-    found = []
+    """Return the receipts of the replacement's other machines that had data."""
+    receipts = []
     for text in json.loads(values.get(OTHERS) or "[]"):
         try:
             receipt = _parsed(text)
         except (ValueError, zlib.error):
+            continue  # the step of that machine reports it
+        entry_name, cluster, _, _ = owner(entry, values)
+        if (receipt.version, receipt.entry, receipt.cluster) != (VERSION, entry_name, cluster):
             continue
-        if (receipt.version, receipt.entry, receipt.cluster) == (VERSION, *owner(entry, values)[:2]) and receipt.record:
-            found.append(receipt)
-    return found
+        if receipt.record:
+            receipts.append(receipt)
+    return receipts

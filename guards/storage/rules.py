@@ -14,7 +14,7 @@ class NodeState:
     uid: str
     boot_id: str
     reports: bool
-    """Whether its kubelet reports, be it that the Node is not Ready. Only a silent Node becomes Unknown."""
+    """Whether its kubelet reports, even if only that the Node is not Ready. Only a silent Node becomes Unknown."""
     ready_since: datetime | None
     """None if the Node is not Ready."""
 
@@ -48,18 +48,20 @@ def objection(entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: 
         if nodes.new is None or nodes.new.ready_since is None:
             return f"the Node of the successor {values['successor']} is not Ready"
         since = max(since, nodes.new.ready_since)
-    if now < (end := min(since, nodes.first_seen) + timedelta(seconds=entry.grace_seconds)):
-        return f"a disk that survived may return until {end:%H:%M:%S} UTC"
+    since = min(since, nodes.first_seen)  # a clock that is ahead must not prolong the wait
+    grace_ends = since + timedelta(seconds=entry.grace_seconds)
+    if now < grace_ends:
+        return f"a disk that survived may return until {grace_ends:%H:%M:%S} UTC"
     return ""
 
 
 def _still_runs(receipt: Receipt, node: NodeState | None, *, is_successor: bool) -> bool:
-    """Return whether the Node that now has the old name may be the old machine.
-
-    A successor can take over the Node object, and a kubelet that still runs can register a new one.
-    """
+    """Return whether the Node that now has the old name may be the old machine."""
     if node is None or not node.reports:
         return False
-    new_object = node.uid != receipt.node_uid
-    rebooted = bool(node.boot_id and receipt.boot_id) and node.boot_id != receipt.boot_id
-    return not (new_object or rebooted) if is_successor else not (new_object and rebooted)
+    is_new_object = node.uid != receipt.node_uid
+    has_rebooted = bool(node.boot_id and receipt.boot_id) and node.boot_id != receipt.boot_id
+    if is_successor:  # it can take over the Node object, so one sign of another machine is enough
+        return not (is_new_object or has_rebooted)
+    # The old host can reboot, and its kubelet can register a new Node object, so neither sign is enough alone.
+    return not (is_new_object and has_rebooted)

@@ -6,25 +6,23 @@ from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
-from guards.kube.errors import Forbidden, KubeError
+from guards.kube.errors import KubeError
 from guards.kube.fields import created, instant, items, required, string_map, text
-from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
 from guards.storage.capacity import shortage
+from guards.storage.conditions import ready_condition
 from guards.storage.profile import Profile
 from guards.storage.receipt import VERSION, Receipt, other_receipts, owner, read_receipt
+from guards.storage.retry import retry
 from guards.storage.rules import Nodes, NodeState, may_return, objection
 from guards.storage.steps import FRESH, Action, Call, Record, Refused, System, node_named
 
 T = TypeVar("T")
 
-PAUSE = 5.0
 LAST_RELEASE = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
 PROMPT_AFTER = 240.0
 """For how many seconds a system may use a successor's disks by itself, before the step prompts it."""
-DENIALS = 3
-"""The number of consecutive 401 or 403 responses that end the step. A starting API server can send a few."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,26 +35,26 @@ class Sequence:
     profile: Profile
     monotonic: Callable[[], float]
 
-    def run(self, end: float) -> str:
-        """Do the phase's work and return the hook's result. Raises Refused, at the latest soon after `end`."""
+    def run(self, deadline: float) -> str:
+        """Do the phase's work and return the hook's result. Raises Refused, at the latest soon after the deadline."""
         if self.phase is Phase.BEFORE_MACHINE:
-            return self._before(end)
+            return self._before(deadline)
         if self.phase is Phase.AFTER_MACHINE:
-            self._after(end)
+            self._after(deadline)
         else:
-            self._release(None, end)
+            self._release(None, deadline)
         return ""
 
-    def _before(self, end: float) -> str:
-        receipt = self._persist(self._record, end)
-        result = receipt.text()
-        if receipt.record:
-            try:
-                others = other_receipts(self.call.entry, self.call.values)
-                step = self._of(receipt, others)
-                self._persist(lambda: step._apply(self.system.prepare, receipt.record), end)
-            except Refused as refusal:
-                raise self._released(refusal, receipt.record) from None
+    def _before(self, deadline: float) -> str:
+        receipt = self._retry(self._record, deadline)
+        result = receipt.text()  # first, so that nothing is prepared if the run cannot store the receipt
+        if not receipt.record:
+            return result
+        try:
+            step = self._for_machine(receipt, other_receipts(self.call.entry, self.call.values))
+            self._retry(lambda: step._apply(self.system.prepare, receipt.record), deadline)
+        except Refused as refusal:
+            raise self._released(refusal, receipt.record) from None
         return result
 
     def _record(self) -> Receipt:
@@ -67,7 +65,7 @@ class Sequence:
         retried = bool(other_receipts(self.call.entry, self.call.values))
         return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record, retried)
 
-    def _after(self, end: float) -> None:
+    def _after(self, deadline: float) -> None:
         entry, values = self.call.entry, self.call.values
         try:
             receipt = read_receipt(entry, values)
@@ -79,44 +77,56 @@ class Sequence:
             return
         try:
             if may_return(entry, values):
-                self._persist(partial(self.system.await_return, self.call, receipt.record), end)
+                self._retry(partial(self.system.await_return, self.call, receipt.record), deadline)
             else:
-                # What a retried successor has left behind may keep the next one from getting its disks.
-                lost = [each for each in other_receipts(entry, values) if each.machine != values["successor"]]
-                for each in (receipt, *lost):
-                    self._persist(partial(self._of(each, (receipt, *lost))._discard, each, {}), end)
+                self._discard_all(receipt, deadline)
             if values["successor"] and not receipt.retried:  # the step of the first machine waits for its capacity
-                self._await_capacity(receipt.record, end)
+                self._await_capacity(receipt.record, deadline)
         except Refused as refusal:
             raise self._released(refusal, receipt.record) from None
-        self._release(receipt.record, max(end, self.monotonic() + LAST_RELEASE))
+        self._release(receipt.record, max(deadline, self.monotonic() + LAST_RELEASE))
 
-    def _of(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "Sequence":
+    def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "Sequence":
         """Return the step for one of a replacement's machines, with the records of the others."""
         values = {**self.call.values, "machine": receipt.machine, "node": receipt.node}
-        others = tuple(each.record for each in receipts if each is not receipt)
-        return replace(self, call=replace(self.call, values=values, others=others, retried=receipt.retried))
+        other_records = tuple(other.record for other in receipts if other is not receipt)
+        call = replace(self.call, values=values, others=other_records, retried=receipt.retried)
+        return replace(self, call=call)
+
+    def _discard_all(self, receipt: Receipt, deadline: float) -> None:
+        """Discard the copies of this machine, and of every other machine that the replacement has removed."""
+        receipts = [receipt]
+        # What a retried successor has left behind may keep the next one from getting its disks.
+        for other in other_receipts(self.call.entry, self.call.values):
+            if other.machine != self.call.values["successor"]:
+                receipts.append(other)
+        for removed in receipts:
+            step = self._for_machine(removed, receipts)
+            self._retry(partial(step._discard, removed, first_seen={}), deadline)
 
     def _discard(self, receipt: Receipt, first_seen: dict[NodeState | None, datetime]) -> None:
-        """Discard what is left. Raises Refused unless nothing was, so that new evidence confirms the actions.
+        """Discard what is left of the recorded copies. Raises Refused until an attempt finds nothing left.
 
         `first_seen` collects, across attempts, when each state of the new Node was first read.
         """
 
-        def remaining(call: Call, record: Record) -> list[Action]:
-            old, new, now = self._node(receipt.node), self._node(call.values["successor_node"]), call.reader.now()
-            nodes = Nodes(old, new, first_seen.setdefault(new, now))
-            if why := objection(call.entry, call.values, receipt, nodes, now):
-                raise Refused(why)
+        def remaining_actions(call: Call, record: Record) -> list[Action]:
+            old_node = self._node(receipt.node)
+            new_node = self._node(call.values["successor_node"])
+            now = call.reader.now()
+            nodes = Nodes(old_node, new_node, first_seen.setdefault(new_node, now))
+            if reason := objection(call.entry, call.values, receipt, nodes, now):
+                raise Refused(reason)
             return self.system.discard(call, record)
 
-        if done := self._apply(remaining, receipt.record):
-            raise Refused(f"not yet confirmed: {done[-1].text}")
+        applied = self._apply(remaining_actions, receipt.record)
+        if applied:  # only new evidence shows that they took effect, and whether more is left
+            raise Refused(f"not yet confirmed: {applied[-1].text}")
 
-    def _await_capacity(self, record: Record, end: float) -> None:
+    def _await_capacity(self, record: Record, deadline: float) -> None:
         require = partial(self._require_capacity, record)
         try:
-            self._persist(require, min(end, self.monotonic() + PROMPT_AFTER))
+            self._retry(require, min(deadline, self.monotonic() + PROMPT_AFTER))
         except Refused as refusal:
             if refusal.final:
                 raise
@@ -124,17 +134,19 @@ class Sequence:
                 self._apply(self.system.prompt, record)
             except (Refused, KubeError) as error:  # the capacity may still come, and its absence is what to report
                 self.call.say(f"not done: {error}")
-            self._persist(require, end)
+            self._retry(require, deadline)
 
     def _require_capacity(self, record: Record) -> None:
-        call, capacities = self.call, self.system.capacity(self.call, record)
-        annotations = string_map(node_named(call, call.values["successor_node"]) or {}, "annotations")
-        if found := shortage(call.entry, call.values, capacities, annotations):
-            raise Refused(found[0], remedies=found[1])
+        call = self.call
+        capacities = self.system.capacity(call, record)
+        successor_node = node_named(call, call.values["successor_node"]) or {}
+        if missing := shortage(call.entry, call.values, capacities, string_map(successor_node, "annotations")):
+            cause, remedies = missing
+            raise Refused(cause, remedies=remedies)
 
-    def _release(self, record: Record | None, end: float) -> None:
+    def _release(self, record: Record | None, deadline: float) -> None:
         if self.profile.steps[self.phase].changes:
-            self._persist(lambda: self._apply(self.system.release, record), end)
+            self._retry(lambda: self._apply(self.system.release, record), deadline)
 
     def _released(self, refusal: Refused, record: Record | None) -> Refused:
         """Undo what was prepared, and return the refusal with any failure to do so."""
@@ -155,13 +167,14 @@ class Sequence:
             action.apply()
         return actions
 
-    def _persist(self, attempt: Callable[[], T], end: float) -> T:
-        return persist(self.call, self.monotonic, attempt, end)
+    def _retry(self, attempt: Callable[[], T], deadline: float) -> T:
+        return retry(self.call, self.monotonic, attempt, deadline)
 
     def _node(self, name: str) -> NodeState | None:
-        if (node := node_named(self.call, name)) is None:
+        node = node_named(self.call, name)
+        if node is None:
             return None
-        ready = next((each for each in items(node, "status", "conditions") if text(each, "type") == "Ready"), {})
+        ready = ready_condition(items(node, "status", "conditions"))
         status = text(ready, "status")
         # The kubelet's clock sets the transition, and may be behind.
         since = max(created(node), instant(ready, "lastTransitionTime") or created(node))
@@ -171,23 +184,3 @@ class Sequence:
             reports=status in ("True", "False"),
             ready_since=since if status == "True" else None,
         )
-
-
-def persist(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T], end: float) -> T:
-    """Repeat `attempt` until it succeeds. Raises Refused if a refusal is final, or lasts until `end`."""
-    said, denials = "", 0
-    while True:
-        try:
-            return attempt()
-        except Refused as refusal:
-            why, denials = refusal, 0
-        except Forbidden as error:
-            connect = cli_hint("connect", call.values["cluster"], call.values["namespace"])
-            why, denials = Refused(f"{error}; next: {connect}", final=denials + 1 >= DENIALS), denials + 1
-        except KubeError as error:
-            why, denials = Refused(str(error)), 0
-        if why.final or monotonic() + PAUSE > end:
-            raise why
-        if str(why) != said:
-            call.say(f"waiting: {(said := str(why))}")
-        call.sleep(PAUSE)

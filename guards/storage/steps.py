@@ -21,11 +21,14 @@ FRESH = 30
 class Refused(Exception):
     """The step must not go on now. The message names the object, the cause and the manual steps.
 
-    The step asks again until shortly before its timeout, unless `final` is set.
+    The step retries until shortly before its timeout, unless `final` is set.
     """
 
     def __init__(self, text: str, *, final: bool = False, command: str = "", remedies: Iterable[Remedy] = ()) -> None:
-        self.cause, self.final, self.command, self.remedies = text, final, command, tuple(remedies)
+        self.cause = text
+        self.final = final
+        self.command = command
+        self.remedies = tuple(remedies)
         super().__init__(sentences.advised(text, [safe("", command)] if command else self.remedies))
 
 
@@ -98,7 +101,9 @@ def system_of(entry: Entry) -> System:
 
 def node_named(call: Call, name: str) -> Object | None:
     """Return a Node of the workload cluster. None if there is none of that name, or the name is empty."""
+    if not name:
+        return None
     try:
-        return call.reader.get(NODE, "", name) if name else None
+        return call.reader.get(NODE, "", name)
     except NotFound:
         return None

@@ -25,15 +25,18 @@ def tried(entry: Entry, phase: Phase, accounts: Accounts, say: Callable[[str], N
 
     A run names none, and nothing is requested: a run waits for an unreachable cluster instead of failing.
     """
-    system, nodes = system_of(entry), accounts.values.get(NODES, "")
+    system = system_of(entry)
+    nodes = accounts.values.get(NODES, "")
     with closing(accounts.client(KUBECONFIGS)) as reader:
         if not nodes:
             return ""
         try:
             require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS}")
             accounts.require(reader, KUBECONFIGS, profile_of(entry).reads)
+            if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
+                return ""
             call = Call(entry, accounts.values, reader, _no_changer, accounts.sleep, say)
-            return "\n".join(at_stake(call, system, nodes.split(","))) if phase is Phase.AFTER_MACHINE else ""
+            return "\n".join(at_stake(call, system, nodes.split(",")))
         except (Forbidden, Unusable) as error:
             raise accounts.refusal(str(error)) from error
         except KubeError as error:
@@ -44,11 +47,15 @@ def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
     destroys = call.entry.disks is Disks.WIPED and profile_of(call.entry).changes_anything
     verb = "destroy" if destroys else "destroy nothing, and wait for"
-    records = {node: system.record(replace(call, values={**call.values, "node": node})) for node in nodes[:MOST_NODES]}
-    yield from (f"after {node} it would {verb} {system.describe(found)}" for node, found in records.items() if found)
+    records = {}
+    for node in nodes[:MOST_NODES]:
+        records[node] = system.record(replace(call, values={**call.values, "node": node}))
+    for node, record in records.items():
+        if record:
+            yield f"after {node} it would {verb} {system.describe(record)}"
     if not any(records.values()):
         yield f"{call.entry.kind} keeps nothing on the {len(records)} Nodes that were read"
-    if nodes[MOST_NODES:]:
+    if len(nodes) > MOST_NODES:
         yield f"{len(nodes) - MOST_NODES} more Nodes were not read"
 
 

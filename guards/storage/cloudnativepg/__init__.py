@@ -1,1 +1,1 @@
-"""CloudNativePG on node-local volumes. `objects` reads its state, and `rules` and `successor` decide."""
+"""CloudNativePG on node-local volumes. `objects` reads its state, and `holds`, `rules` and `successor` decide."""

@@ -2,8 +2,8 @@
 
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
+from guards.storage.cloudnativepg.holds import blocked_drains, last_copies, lifted_budgets, shortages
 from guards.storage.cloudnativepg.objects import read_state
-from guards.storage.cloudnativepg.rules import blocked_drains, last_copies, lifted_budgets, shortages
 from guards.storage.copies import Copies
 from guards.storage.volumes import NODE, local_volumes, read_node
 

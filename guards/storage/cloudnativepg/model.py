@@ -1,4 +1,4 @@
-"""The facts about CloudNativePG from which `rules` decides."""
+"""The facts about CloudNativePG from which `holds`, `rules` and `successor` decide."""
 
 import json
 from collections.abc import Mapping
@@ -38,6 +38,14 @@ class Cluster:
     """Whether the phase is that of a switchover or failover."""
     answering: frozenset[str]
     """The instances from which the operator last got a timeline, which only a running PostgreSQL reports."""
+
+    @property
+    def primary_instance(self) -> Instance:
+        return Instance(self.namespace, self.name, self.primary)
+
+    @property
+    def is_changing_primary(self) -> bool:
+        return self.primary != self.target or self.switching
 
     def kubectl(self, verb: str) -> str:
         return f"kubectl -n {self.namespace} {verb} clusters.{GROUP} {self.name}"
@@ -88,16 +96,22 @@ class State:
     ready_nodes: frozenset[str]
 
     def cluster_of(self, part: Part) -> Cluster | None:
-        return next((each for each in self.clusters if each.uid == part.owner), None)
+        return next((cluster for cluster in self.clusters if cluster.uid == part.owner), None)
 
     def claims_of(self, instance: Instance) -> list[Part]:
-        return [each for each in self.claims if each.instance == instance]
+        return [claim for claim in self.claims if claim.instance == instance]
+
+    def instances_of(self, cluster: Cluster) -> set[Instance]:
+        """Return the Cluster's instances that have a claim, with or without a pod."""
+        return {claim.instance for claim in self.claims if claim.owner == cluster.uid}
 
     def serves(self, instance: Instance) -> bool:
         """Return whether the instance is Ready on a Ready Node, and none of its claims is being deleted."""
-        pod, claims = self.pods.get(instance), self.claims_of(instance)
-        whole = bool(claims) and not any(each.deleting for each in claims)
-        return whole and pod is not None and pod.ready and pod.node in self.ready_nodes
+        claims = self.claims_of(instance)
+        if not claims or any(claim.deleting for claim in claims):
+            return False
+        pod = self.pods.get(instance)
+        return pod is not None and pod.ready and pod.node in self.ready_nodes
 
 
 @dataclass(frozen=True, slots=True)

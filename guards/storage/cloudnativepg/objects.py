@@ -32,20 +32,20 @@ INSTANCE_LABEL = "cnpg.io/instanceName"
 
 def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
     """Read the pods before the claims: a pod whose claims are then missing cannot belong to a newer instance."""
-    pods = [each for each in reader.list(POD, namespace, INSTANCE_LABEL, _pod) if each]
+    pods = [pod for pod in reader.list(POD, namespace, INSTANCE_LABEL, _pod) if pod]
     claims = parts(reader, CLAIM, namespace)
     clusters = reader.list(CLUSTER, namespace, "", _cluster)
     return State(
         now=reader.now() + reader.server_ahead(),
         clusters=tuple(clusters),
         claims=tuple(claims),
-        pods={each.part.instance: each for each in pods},
+        pods={pod.part.instance: pod for pod in pods},
         ready_nodes=frozenset(node.name for node in nodes if node.ready),
     )
 
 
 def parts(reader: Client, kind: Kind, namespace: str) -> list[Part]:
-    return [each for each in reader.list(kind, namespace, INSTANCE_LABEL, _part) if each]
+    return [part for part in reader.list(kind, namespace, INSTANCE_LABEL, _part) if part]
 
 
 def _part(item: Object) -> Part | None:
@@ -65,33 +65,53 @@ def _part(item: Object) -> Part | None:
 
 
 def _pod(item: Object) -> Pod | None:
-    if (part := _part(item)) is None:
+    part = _part(item)
+    if part is None:
         return None
-    statuses = items(item, "status", "containerStatuses")
-    postgres = [each for each in statuses if text(each, "name") == "postgres"] or statuses  # not a mesh's sidecar
-    running = next((each for each in postgres if at(each, "state", "running") is not None), None)
+    container = _running_container(item)
     needs_budget = not part.deleting and text(item, "status", "phase") not in ("Pending", "Succeeded", "Failed")
-    node = text(item, "spec", "nodeName")
-    return Pod(part, node, is_ready(item), running is not None, _starting_since(running), needs_budget)
+    return Pod(
+        part=part,
+        node=text(item, "spec", "nodeName"),
+        ready=is_ready(item),
+        running=container is not None,
+        starting_since=_starting_since(container),
+        needs_budget=needs_budget,
+    )
+
+
+def _running_container(pod: Object) -> Object | None:
+    """Return the status of the instance's container, if that runs."""
+    statuses = items(pod, "status", "containerStatuses")
+    # The sidecar of a service mesh also runs beside a dead instance.
+    postgres = [status for status in statuses if text(status, "name") == "postgres"]
+    for status in postgres or statuses:
+        if at(status, "state", "running") is not None:
+            return status
+    return None
 
 
 def _starting_since(container: Object | None) -> datetime | None:
-    starting = container is not None and container.get("started") is False
-    return instant(container, "state", "running", "startedAt") if container and starting else None
+    if container is not None and container.get("started") is False:
+        return instant(container, "state", "running", "startedAt")
+    return None
 
 
 def _cluster(item: Object) -> Cluster:
     reported = mapping(item, "status", "instancesReportedState")
     instances = replicas(item, "spec", "instances")
-    has_budgets, in_maintenance = at(item, "spec", "enablePDB") is not False, _in_maintenance(item)
+    has_budgets = at(item, "spec", "enablePDB") is not False
+    in_maintenance = _in_maintenance(item)
+    guards_primary = has_budgets and not (in_maintenance and instances == 1)
+    guards_replicas = has_budgets and not in_maintenance and instances >= 3
     return Cluster(
         namespace=required(item, "metadata", "namespace"),
         name=required(item, "metadata", "name"),
         uid=required(item, "metadata", "uid"),
         instances=instances,
         hibernated=annotation(item, HIBERNATION) == "on",
-        guards_primary=has_budgets and not (in_maintenance and instances == 1),
-        guards_replicas=has_budgets and not in_maintenance and instances >= 3,
+        guards_primary=guards_primary,
+        guards_replicas=guards_replicas,
         primary=text(item, "status", "currentPrimary"),
         target=text(item, "status", "targetPrimary"),
         switching=text(item, "status", "phase") in ("Switchover in progress", "Failing over"),

@@ -42,11 +42,10 @@ def profile(entry: Entry) -> Profile:
         secret=KUBECONFIGS,
         allow_empty=True,
     )
-    after = (
-        Step("delete the wiped instances, and wait until new ones have their volumes", changes=True)
-        if wiped
-        else Step("wait until the instances are Ready again")
-    )
+    if wiped:
+        after = Step("delete the wiped instances, and wait until new ones have their volumes", changes=True)
+    else:
+        after = Step("wait until the instances are Ready again")
     reads: tuple[Grant, ...] = (*LOCAL_VOLUMES, Grant(GROUP, ("clusters",), ("list",), entry.namespace))
     if entry.namespace:
         reads += (Grant("", ("namespaces",), ("get",), names=(entry.namespace,)),)
@@ -64,7 +63,7 @@ def profile(entry: Entry) -> Profile:
 
 
 def _deletions(namespace: str) -> tuple[Grant, ...]:
-    """Return the rights of `discard`. RBAC cannot select by label, and instance names are not known in advance."""
+    """Return the permissions of `discard`. RBAC cannot select by label, and instance names are not known in advance."""
     everywhere = "" if namespace else _EVERY_CLAIM
     return (
         Grant("", ("persistentvolumeclaims", "pods"), ("delete",), namespace, amounts_to_admin=everywhere),

@@ -18,7 +18,7 @@ from guards.storage.steps import Action, Call, Record, Refused
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, local_volumes, read_node, read_volume
 
 _RECORDED = TypeAdapter(list[Recorded])
-_PAUSE, _LOOKS = 2, 8
+_POLL_SECONDS, _POLLS = 2, 8
 """The seconds between two reads of the Node Leases, and their number. A kubelet renews its Lease every 10 s.
 
 The wait for a silent Node must leave time to act on the evidence about the other Clusters.
@@ -27,12 +27,15 @@ The wait for a silent Node must leave time to act on the evidence about the othe
 
 def record(call: Call) -> Record:
     volumes = local_volumes(call.reader)
-    found = rules.instances_on(call.values["node"], _state(call), volumes)
-    return {"instances": _RECORDED.dump_python(found, mode="json")} if found else {}
+    instances = rules.instances_on(call.values["node"], _state(call), volumes)
+    if not instances:
+        return {}
+    return {"instances": _RECORDED.dump_python(instances, mode="json")}
 
 
 def describe(record: Record) -> str:
-    return f"the instances {', '.join(str(each.instance) for each in _recorded(record))} with their volumes"
+    names = ", ".join(str(recorded.instance) for recorded in _recorded(record))
+    return f"the instances {names} with their volumes"
 
 
 def prepare(call: Call, record: Record) -> list[Action]:
@@ -49,8 +52,8 @@ def release(call: Call, record: Record | None) -> list[Action]:
 
 def await_return(call: Call, record: Record) -> None:
     state = _state(call)
-    for each in _recorded(record):
-        rules.require_return(state, each)
+    for recorded in _recorded(record):
+        rules.require_return(state, recorded)
 
 
 def capacity(call: Call, record: Record) -> list[Capacity]:
@@ -58,82 +61,105 @@ def capacity(call: Call, record: Record) -> list[Capacity]:
 
 
 def discard(call: Call, record: Record) -> list[Action]:
-    """Return the deletions for the recorded instances. One Cluster's trouble does not keep the others from healing."""
-    lost, state = _recorded(record), _state(call)
-    keepers: set[str] = set()
-    for each in lost:
-        with suppress(Refused):  # raised again below
-            keepers |= {rules.keeper_of(state, each, lost).node} if rules.intact_claims(state, each) else set()
-    alive = _renewing(call, keepers) if keepers else set()
-    state = _state(call) if keepers else state
+    """Return the next deletions for the recorded instances."""
+    lost = _recorded(record)
+    state = _state(call)
+    live_nodes: set[str] = set()
+    if primary_nodes := _nodes_of_primaries(state, lost):
+        # A Node that has just died is still reported as Ready, and so is the primary on it.
+        live_nodes = _nodes_with_heartbeat(call, primary_nodes)
+        state = _state(call)  # it may have changed during that wait
+
     actions: list[Action] = []
     refusals: list[Refused] = []
-    for each in lost:
+    for recorded in lost:
         try:
-            actions += list(_deletions(call, state, each, lost, alive))
+            deletions = list(_deletions(call, state, recorded, lost, live_nodes))
         except Refused as refusal:
             refusals.append(refusal)
-    if refusals and not actions:
-        raise Refused(". ".join(map(str, refusals)), final=all(each.final for each in refusals))
+        else:
+            actions += deletions
+    if refusals and not actions:  # one Cluster's trouble must not keep the others from healing
+        raise Refused(". ".join(map(str, refusals)), final=all(refusal.final for refusal in refusals))
     return actions
 
 
+def _nodes_of_primaries(state: State, lost: Collection[Recorded]) -> set[str]:
+    """Return the Nodes of the primaries on which the deletion of a claim would rely."""
+    nodes = set()
+    for recorded in lost:
+        if rules.intact_claims(state, recorded):
+            with suppress(Refused):  # `_deletions` raises it again
+                nodes.add(rules.surviving_primary(state, recorded, lost).node)
+    return nodes
+
+
 def _deletions(
-    call: Call, state: State, recorded: Recorded, lost: Collection[Recorded], alive: Collection[str]
+    call: Call, state: State, recorded: Recorded, lost: Collection[Recorded], live_nodes: Collection[str]
 ) -> Iterator[Action]:
     """Yield the next deletions: Jobs, claims and the pod, then the volumes that the claims have released."""
     instance = recorded.instance
-    if claims := rules.intact_claims(state, recorded):
-        keeper = rules.keeper_of(state, recorded, lost)
-        if keeper.node not in alive:
+    claims = rules.intact_claims(state, recorded)
+    if claims:
+        primary = rules.surviving_primary(state, recorded, lost)
+        if primary.node not in live_nodes:
             raise Refused(
-                f"Node {keeper.node} of the primary {keeper.part} sends no heartbeat, so the data of {instance} may "
-                f"exist nowhere else; see: kubectl describe node {keeper.node}"
+                f"Node {primary.node} of the primary {primary.part} sends no heartbeat, so the data of {instance} may "
+                f"exist nowhere else; see: kubectl describe node {primary.node}"
             )
-        jobs = parts(call.reader, JOB, instance.namespace)
-        yield from (_deletion(call, JOB, job) for job in jobs if job.instance == instance and not job.deleting)
-        yield from (_deletion(call, CLAIM, claim) for claim in claims)  # first, or the pod is recreated
-    if pod := rules.dead_pod(state, recorded):
+        for job in parts(call.reader, JOB, instance.namespace):
+            if job.instance == instance and not job.deleting:
+                yield _deletion(call, JOB, job)
+        for claim in claims:  # before the pod, or the operator would recreate it
+            yield _deletion(call, CLAIM, claim)
+    pod = rules.dead_pod(state, recorded)
+    if pod:
         yield _deletion(call, POD, pod)
-    if claims or pod:
-        return
-    if left := [claim for claim in state.claims if claim.uid in recorded.claims]:
-        raise Refused(
-            f"claim {left[0]} is still being deleted; see what uses it: "
-            f"kubectl -n {instance.namespace} describe pvc {left[0].name}"
-        )
-    volumes = rules.dead_volumes(recorded, call.reader.list(VOLUME, "", "", read_volume))
-    yield from (_deletion(call, VOLUME, each) for each in volumes)
+    if not claims and not pod:
+        yield from _volume_deletions(call, state, recorded)
+
+
+def _volume_deletions(call: Call, state: State, recorded: Recorded) -> Iterator[Action]:
+    for claim in state.claims:
+        if claim.uid in recorded.claims:
+            raise Refused(
+                f"claim {claim} is still being deleted; see what uses it: "
+                f"kubectl -n {recorded.instance.namespace} describe pvc {claim.name}"
+            )
+    for volume in rules.dead_volumes(recorded, call.reader.list(VOLUME, "", "", read_volume)):
+        yield _deletion(call, VOLUME, volume)
 
 
 def _deletion(call: Call, kind: Kind, item: Part | Volume) -> Action:
     namespace = item.instance.namespace if isinstance(item, Part) else ""
-    what = f"{kind} {item if namespace else item.name}"
+    subject = f"{kind} {item if namespace else item.name}"
 
     def apply() -> None:
         try:
             with suppress(NotFound):
                 call.changer().delete(kind, namespace, item.name, item.uid, item.version)
         except Conflict as error:
-            raise Refused(f"{what} has changed since it was read") from error
+            raise Refused(f"{subject} has changed since it was read") from error
 
-    return Action(f"delete {what}", apply)
+    return Action(f"delete {subject}", apply)
 
 
-def _renewing(call: Call, nodes: set[str]) -> set[str]:
+def _nodes_with_heartbeat(call: Call, awaited: set[str]) -> set[str]:
     """Return the Nodes that are seen to renew their Leases. That depends on no Node's clock."""
-
-    def renewal(lease: Object) -> tuple[str, datetime | None]:
-        return required(lease, "metadata", "name"), instant(lease, "spec", "renewTime")
-
-    first, renewed = dict(call.reader.list(LEASE, "kube-node-lease", "", renewal)), set[str]()
-    for _ in range(_LOOKS):
-        call.sleep(_PAUSE)
-        leases = call.reader.list(LEASE, "kube-node-lease", "", renewal)
-        renewed |= {name for name, time in leases if time and time != first.get(name)}
-        if nodes <= renewed:
+    first_renewals = dict(call.reader.list(LEASE, "kube-node-lease", "", _renewal))
+    renewed = set()
+    for _ in range(_POLLS):
+        call.sleep(_POLL_SECONDS)
+        for node, renewed_at in call.reader.list(LEASE, "kube-node-lease", "", _renewal):
+            if renewed_at and renewed_at != first_renewals.get(node):
+                renewed.add(node)
+        if awaited <= renewed:
             break
     return renewed
+
+
+def _renewal(lease: Object) -> tuple[str, datetime | None]:
+    return required(lease, "metadata", "name"), instant(lease, "spec", "renewTime")
 
 
 def _state(call: Call) -> State:

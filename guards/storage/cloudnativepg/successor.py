@@ -10,24 +10,31 @@ from guards.storage.volumes import Volume
 
 def capacities(state: State, lost: Collection[Recorded], volumes: Iterable[Volume]) -> Iterator[Capacity]:
     """Count the instances that have their volumes, on any Node. Cloning can take hours, so the check waits for it."""
-    bound = {each.claim_uid for each in volumes if each.bound}
-    affected = {(each.instance.namespace, each.instance.cluster) for each in lost}
+    bound_claims = {volume.claim_uid for volume in volumes if volume.bound}
+    affected = {(recorded.instance.namespace, recorded.instance.cluster) for recorded in lost}
     for cluster in state.clusters:
-        if (cluster.namespace, cluster.name) not in affected or cluster.hibernated:
-            continue
-        claims = [each for each in state.claims if each.owner == cluster.uid]
-        waiting = [each for each in claims if each.deleting or each.uid not in bound]
-        placed = {each.instance for each in claims} - {each.instance for each in waiting}
-        # The operator adds no instance while another is down, which the step of another machine may have to discard.
-        if all(map(state.serves, placed)):
-            what = f"instances of PostgreSQL Cluster {cluster} with their volumes"
-            fewer = Remedy(
-                f"if {cluster} is to have fewer instances, lower their number",
-                cluster.patch(instances=max(len(placed), 1)),
-                Risk.SAFEGUARDS,
-            )
-            causes = tuple(_causes(cluster, [each.name for each in waiting]))
-            yield Capacity(what, len(placed), cluster.instances, causes, fewer)
+        if (cluster.namespace, cluster.name) in affected and not cluster.hibernated:
+            yield from _of_cluster(state, cluster, bound_claims)
+
+
+def _of_cluster(state: State, cluster: Cluster, bound_claims: Collection[str]) -> Iterator[Capacity]:
+    claims = [claim for claim in state.claims if claim.owner == cluster.uid]
+    unusable = [claim for claim in claims if claim.deleting or claim.uid not in bound_claims]
+    placed = state.instances_of(cluster) - {claim.instance for claim in unusable}
+    # The operator adds no instance while another is down, which the step of another machine may have to discard.
+    if not all(state.serves(instance) for instance in placed):
+        return
+    yield Capacity(
+        unit=f"instances of PostgreSQL Cluster {cluster} with their volumes",
+        found=len(placed),
+        wanted=cluster.instances,
+        causes=tuple(_causes(cluster, [claim.name for claim in unusable])),
+        lowering=Remedy(
+            f"if {cluster} is to have fewer instances, lower their number",
+            cluster.patch(instances=max(len(placed), 1)),
+            Risk.SAFEGUARDS,
+        ),
+    )
 
 
 def _causes(cluster: Cluster, unbound: list[str]) -> Iterator[Remedy]:

@@ -23,7 +23,7 @@ def volumes(state: State) -> Iterator[LastCopy]:
 
 
 def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
-    """A rebuilt replica does not get the snapshots of the one that it replaces."""
+    """Yield the last copy of each snapshot. A rebuilt replica does not get the snapshots of its predecessor."""
     usable = set()
     for node in state.nodes.values():
         if node.is_live and node.pools and all(pool.usable for pool in node.pools.values()):
@@ -35,7 +35,8 @@ def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
             f"find the copies of snapshot {name}", state.command(f"snapshot list -r {snapshot.resource_name}")
         )
         for node_name in snapshot.nodes:
-            if not usable.intersection(snapshot.nodes) - {node_name}:
+            other_nodes = set(snapshot.nodes) - {node_name}
+            if usable.isdisjoint(other_nodes):
                 yield LastCopy(node_name, name, f"LINSTOR snapshot {name} is on no other working Node", (look, fix))
 
 
@@ -55,17 +56,33 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
     if copy.is_connected_to(replica):
         return True
     has_no_data = bool(replica.disk_states) and replica.disk_states <= _NO_USABLE_DATA
-    if (replica.node.ready or replica.node.online) and replica.active and not has_no_data:
+    is_up = replica.node.ready or replica.node.online
+    if is_up and replica.active and not has_no_data:
         return False  # it may be taking writes that the copy lacks
     if replica.node.name in copy.refused_peers and not has_no_data:
         return False  # after a split brain, each side has writes of its own
     # Nothing can connect to a dead machine, and its repair must be possible.
-    for peer in volume.replicas:
-        is_third = peer is not copy and peer is not replica
-        if is_third and peer.active and peer.node.is_live and not copy.is_connected_to(peer):
-            return False
-    if has_no_data or not any(copy.node.pools[name].skips_first_sync for name in copy.pools):
+    if _is_cut_off(copy, volume, apart_from=replica):
+        return False
+    if has_no_data:
         return True
+    if any(copy.node.pools[name].skips_first_sync for name in copy.pools):  # it may be UpToDate, but empty
+        return _had_time_to_connect(copy, replica)
+    return True
+
+
+def _is_cut_off(copy: Replica, volume: Volume, *, apart_from: Replica) -> bool:
+    """Return whether the copy lacks a connection to a replica that works."""
+    for peer in volume.replicas:
+        if peer is copy or peer is apart_from:
+            continue
+        if peer.active and peer.node.is_live and not copy.is_connected_to(peer):
+            return True
+    return False
+
+
+def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
+    """Return whether the copy is known to have existed well before the replica's Node went down."""
     down_since, registered_at = replica.node.down_since, copy.node.registered_at
     if not (down_since and copy.created_at and registered_at):
         return False

@@ -39,6 +39,7 @@ def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tup
     if "Delete" in policies:
         text = "with deletionPolicy Delete, Piraeus drops a Node's replicas whenever it is deleted, also outside a run"
         yield "linstor/deleted-nodes", text
+    # With that policy, only balancing replaces a dropped replica.
     if "Delete" in policies and state.balancing_delay > LONG_DELAY:
         delay = format_duration(timedelta(seconds=state.balancing_delay))
         fix = "lower the controller's BalanceResourcesInterval and BalanceResourcesGracePeriod"
@@ -86,7 +87,8 @@ def _registered_anew(node: Node, satellite: Satellite, disks: Disks) -> Iterator
     lost = []
     for pool in node.pools.values():
         needs_devices = disks is Disks.WIPED and not pool.is_directory
-        if pool.name not in (satellite.pools_with_devices if needs_devices else satellite.pools):
+        created_pools = satellite.pools_with_devices if needs_devices else satellite.pools
+        if pool.name not in created_pools:
             lost.append(pool.name)
     if lost:
         text = f"Piraeus would not create the storage pool {', '.join(lost)} of {node.name} on its successor"
@@ -146,7 +148,9 @@ def _room_for(state: State, volume: Volume, moved: Counter[tuple[str, str]]) -> 
     """Return the free KiB of each node and pool that may take the volume. `replicasOnDifferent` is not evaluated."""
     room = {}
     for node in state.nodes.values():
-        if not node.is_live or not node.takes_replicas or any(disk.node is node for disk in volume.disks):
+        if not node.is_live or not node.takes_replicas:
+            continue
+        if any(disk.node is node for disk in volume.disks):  # a node has at most one replica of a volume
             continue
         for pool in node.pools.values():
             if pool.usable and (not volume.allowed_pools or pool.name in volume.allowed_pools):

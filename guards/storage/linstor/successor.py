@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.checks.linstor.state import Node, State
+from guards.checks.linstor.state import Node, Replica, State, Volume
 from guards.shared.remedies import Remedy, inspection, safe
 from guards.shared.resources import LINSTOR_SATELLITES
 from guards.storage.capacity import Capacity
@@ -13,32 +13,43 @@ def require_no_leftover(state: State, old: str, successor: str) -> None:
     """Raise Refused while replicas belong to a Node name that has not returned. Balancing counts them as present."""
     if old == successor:
         return
-    left, needed = 0, []
+    left = 0
+    last_copies = []
     for volume in state.volumes:
         for replica in volume.replicas:
             if replica.node.name != old:
                 continue
             left += 1
-            if replica.has_disk and not any(copy is not replica for copy in volume.copies if volume.replicated):
-                needed.append(volume.name)
+            if _is_last_copy(volume, replica):
+                last_copies.append(volume.name)
     if not left:
         return
     cause = f"LINSTOR still has {left} replicas on {old}, whose machine is gone, and does not replace them"
     look = inspection(f"list the replicas on {old}", state.command(f"resource list -n {old}"))
-    if needed:
+    if last_copies:
         rescue = safe(f"start the host with its disks under the Node name {old}")
-        raise Refused(f"{cause}; they are the last of {', '.join(needed[:5])}", remedies=(look, rescue))
+        raise Refused(f"{cause}; they are the last of {', '.join(last_copies[:5])}", remedies=(look, rescue))
     forget = Remedy(f"if the disks of {old} do not return, drop its replicas", state.command(f"node lost {old}"))
     raise Refused(cause, remedies=(look, forget))
+
+
+def _is_last_copy(volume: Volume, replica: Replica) -> bool:
+    if not replica.has_disk:
+        return False
+    if not volume.replicated:  # the disks of such a volume are not copies of each other
+        return True
+    return not any(copy is not replica for copy in volume.copies)
 
 
 def usable_capacity(state: State, recorded: list[str], successor: str) -> Capacity:
     """Count the recorded pools that work on the successor. They count by name, as a resource group selects them."""
     node = state.nodes.get(successor)
-    usable = {pool.name for pool in node.pools.values() if pool.usable} if node and node.is_live else set()
+    usable = set()
+    if node and node.is_live:
+        usable = {pool.name for pool in node.pools.values() if pool.usable}
     missing = [name for name in recorded if name not in usable]
     return Capacity(
-        what=f"usable LINSTOR storage pools on Node {successor}",
+        unit=f"usable LINSTOR storage pools on Node {successor}",
         found=len(recorded) - len(missing),
         wanted=len(recorded),
         causes=tuple(_causes(state, node, successor, missing)),

@@ -1,5 +1,5 @@
 """Longhorn.
 
-`state` parses its objects and `reading` lists them. `holds`, `drains`, `wiped`, `kept` and `successor` decide,
-without I/O.
+`reading` lists its objects, and `objects` parses them into the facts of `state`. `holds`, `drains`, `wiped`, `kept`
+and `successor` decide, without I/O.
 """

@@ -45,7 +45,7 @@ def command(namespace: str, change: Change) -> str:
 
 
 def commands(namespace: str, changes: Iterable[Change]) -> str:
-    return " && ".join(command(namespace, each) for each in changes)
+    return " && ".join(command(namespace, change) for change in changes)
 
 
 def delete_replica(replica: Replica) -> Delete:
@@ -65,7 +65,7 @@ def disable_node(node: Node) -> Patch:
 
 
 def disable_disks(node: Node, disks: list[Disk]) -> Patch:
-    operations = [_set(f"{_pointer(each.name)}/allowScheduling", False) for each in disks]
+    operations = [_set(f"{_pointer(disk.name)}/allowScheduling", False) for disk in disks]
     return _patch(f"disable scheduling on {_named(node, disks)}", node, disks, operations)
 
 
@@ -77,36 +77,41 @@ def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
     operations: list[Object] = []
     for disk in disks:
         spec = disk.spec | {"allowScheduling": old.by_uuid[disk.uuid].schedulable, "evictionRequested": False}
-        operations += [{"op": "remove", "path": _pointer(disk.name)}, _set(_pointer(_name(node, disk.uuid)), spec)]
+        operations.append({"op": "remove", "path": _pointer(disk.name)})
+        operations.append(_set(_pointer(_unused_name(node, disk.uuid)), spec))
     return _patch(f"replace {_named(node, disks)}", node, disks, operations)
 
 
 def inherit(node: Node, old: Recorded) -> Patch:
     """Give a new Longhorn Node the disks, tags and scheduling of its predecessor. It keeps what it already has."""
-    by_path = {each.path: each for each in node.disks}
-    disks = {each.name: each.spec for each in node.disks}
-    for disk in old.disks:
-        name, spec = _name(node, disk.uuid), disk.spec
-        if same := by_path.get(path_of(spec)):
-            tags = sorted({*(same.spec.get("tags") or ()), *spec.get("tags", ())})
-            name, spec = same.name, same.spec | spec | {"path": same.spec["path"], "tags": tags}
-        disks[name] = spec | {"allowScheduling": disk.schedulable}
+    existing_by_path = {disk.path: disk for disk in node.disks}
+    specs = {disk.name: disk.spec for disk in node.disks}
+    for recorded in old.disks:
+        if existing := existing_by_path.get(path_of(recorded.spec)):  # such as the default disk, which Longhorn adds
+            name = existing.name
+            tags = sorted({*existing.tags, *recorded.spec.get("tags", ())})
+            spec = existing.spec | recorded.spec | {"path": existing.spec["path"], "tags": tags}
+        else:
+            name = _unused_name(node, recorded.uuid)
+            spec = recorded.spec
+        specs[name] = spec | {"allowScheduling": recorded.schedulable}
     operations = [
         _set("/metadata/annotations", {**node.annotations, INHERITED: old.uid}),
         _set("/spec/tags", sorted({*node.tags, *old.tags})),
         _set("/spec/allowScheduling", node.schedulable and old.schedulable),
-        _set("/spec/disks", disks),
+        _set("/spec/disks", specs),
     ]
     return _patch(f"give Longhorn Node {node.name} the disks and tags of {old.node}", node, (), operations)
 
 
 def _patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
-    tests = [holds("/metadata/uid", node.uid)]
-    tests += [holds(f"/status/diskStatus/{_escaped(each.name)}/diskUUID", each.uuid) for each in disks]
+    tests = [expect("/metadata/uid", node.uid)]
+    tests += [expect(f"/status/diskStatus/{_escaped(disk.name)}/diskUUID", disk.uuid) for disk in disks]
     return Patch(text, node, (*tests, *operations))
 
 
-def holds(path: str, value: str) -> Object:
+def expect(path: str, value: str) -> Object:
+    """Return the operation that makes a JSON patch fail unless the path has this value."""
     return {"op": "test", "path": path, "value": value}
 
 
@@ -122,13 +127,13 @@ def _escaped(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
-def _name(node: Node, old_uuid: str) -> str:
+def _unused_name(node: Node, old_uuid: str) -> str:
     """Return a disk name that the Node does not use. A disk that survived a move is named after its own UUID."""
     name = f"disk-{old_uuid[:8]}"
-    while any(each.name == name for each in node.disks):
+    while any(disk.name == name for disk in node.disks):
         name += "-new"
     return name
 
 
 def _named(node: Node, disks: list[Disk]) -> str:
-    return f"the disks {', '.join(each.path for each in disks)} of Longhorn Node {node.name}"
+    return f"the disks {', '.join(disk.path for disk in disks)} of Longhorn Node {node.name}"

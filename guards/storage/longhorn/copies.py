@@ -3,7 +3,7 @@
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden
 from guards.shared.storage import Disks, Entry
-from guards.storage.copies import Copies
+from guards.storage.copies import Copies, LastCopy
 from guards.storage.longhorn import holds
 from guards.storage.longhorn.drains import blocked_drains
 from guards.storage.longhorn.profile import DRAIN_POLICY, OFFLINE_REBUILDING
@@ -13,7 +13,9 @@ from guards.storage.longhorn.reading import read_setting, read_state
 def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace)
     kept = entry.disks is Disks.KEPT
-    last = [] if kept else list(holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING)))
+    last: list[LastCopy] = []
+    if not kept:
+        last += holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING))
     unchecked = []
     try:
         last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
@@ -22,5 +24,5 @@ def copies(entry: Entry, reader: Client) -> Copies:
             raise
         text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
-    covered = frozenset(each.claim for each in state.volumes.values() if each.claim)
+    covered = frozenset(volume.claim for volume in state.volumes.values() if volume.claim)
     return Copies(covered, tuple(last), missing=tuple(holds.shortages(state)), unchecked=tuple(unchecked))

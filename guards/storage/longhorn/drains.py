@@ -19,38 +19,51 @@ _IF_STOPPED = "allow-if-replica-is-stopped"
 
 
 def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCopy]:
-    """With kept disks and the default policy, the block is reported as `last-copy`, which existing waivers name."""
+    """Yield a hold for each volume and Node whose drain would never end under this `node-drain-policy`."""
+    policy = policy or _DEFAULT
     for volume, replicas in in_use(state):
-        copies = {each.node for each in replicas if state.is_copy(each)}
-        moves = policy in (_EVICTS_ALL, _EVICTS_LAST) and _has_another_home(state, volume, copies)
-        if moves:
-            continue
-        if len(copies) == 1 and policy in ("", _DEFAULT, _EVICTS_ALL, _EVICTS_LAST):
-            text = "has its last replica here, which blocks the drain"
-            found = hold(copies.pop(), volume, text, spread(state, volume), _outage(state, volume))
-            yield found if kept and policy in ("", _DEFAULT) else _as_setup(found)
-        elif len(copies) == 1 and policy == _IF_STOPPED and volume.state != "detached" and not volume.strict_local:
-            text = "has its last replica here, which blocks the drain while a workload on another Node can run it"
-            stop = Remedy(f"accept that {volume} is unavailable, and stop its workload", loss=Risk.SAFEGUARDS)
-            yield _as_setup(hold(copies.pop(), volume, text, spread(state, volume), stop))
+        nodes = {replica.node for replica in replicas if state.is_copy(replica)}
+        if policy in (_EVICTS_ALL, _EVICTS_LAST) and _has_another_home(state, volume, nodes):
+            continue  # Longhorn moves the replica, and then lets the drain finish
+        if len(nodes) == 1:
+            yield from _of_last_replica(state, volume, nodes.pop(), policy, kept=kept)
         elif policy == _EVICTS_ALL:
             text = f"has no Node to move a replica to, so with the {DRAIN_POLICY} {policy} the drain never ends"
             fix = safe(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", _setting(state, _DEFAULT))
-            yield from (_as_setup(hold(node, volume, text, fix)) for node in sorted(copies))
+            for node in sorted(nodes):
+                yield _as_setup(hold(node, volume, text, fix))
 
 
-def _as_setup(found: LastCopy) -> LastCopy:
-    return replace(found, rule="storage-setup", only_blocks_drain=True)
+def _of_last_replica(state: State, volume: Volume, node: str, policy: str, *, kept: bool) -> Iterator[LastCopy]:
+    # The replica of a detached volume is stopped, and that of a strict-local one stops when its workload is evicted.
+    may_keep_running = volume.state != "detached" and not volume.strict_local
+    if policy in (_DEFAULT, _EVICTS_ALL, _EVICTS_LAST):
+        text = "has its last replica here, which blocks the drain"
+        last_copy = hold(node, volume, text, spread(state, volume), _outage(state, volume))
+        if kept and policy == _DEFAULT:  # existing waivers name this case as `last-copy`
+            yield last_copy
+        else:
+            yield _as_setup(last_copy)
+    elif policy == _IF_STOPPED and may_keep_running:
+        text = "has its last replica here, which blocks the drain while a workload on another Node can run it"
+        stop = Remedy(f"accept that {volume} is unavailable, and stop its workload", loss=Risk.SAFEGUARDS)
+        yield _as_setup(hold(node, volume, text, spread(state, volume), stop))
+
+
+def _as_setup(last_copy: LastCopy) -> LastCopy:
+    return replace(last_copy, rule="storage-setup", only_blocks_drain=True)
 
 
 def _has_another_home(state: State, volume: Volume, taken: set[str]) -> bool:
-    """Return whether a Node without a replica of the volume may get one. Free space and zones are not judged."""
-    return not volume.strict_local and any(
-        volume.node_tags <= set(node.tags) and volume.disk_tags <= set(disk.spec.get("tags") or ())
-        for name, node in state.nodes.items()
-        if name not in taken
-        for disk in state.usable_disks(name)
-    )
+    """Return whether a Node without a replica of the volume may get one. Free space and zones are not checked."""
+    if volume.strict_local:
+        return False
+    for name, node in state.nodes.items():
+        if name in taken or not volume.node_tags.issubset(node.tags):
+            continue
+        if any(volume.disk_tags.issubset(disk.tags) for disk in state.usable_disks(name)):
+            return True
+    return False
 
 
 def _outage(state: State, volume: Volume) -> Remedy:

@@ -12,60 +12,80 @@ from guards.storage.longhorn.state import Replica, State, Volume, setting_for
 _REBUILD = {"offlineRebuilding": "enabled"}
 
 
-def when_wiped(state: State, rebuilds_offline: str) -> Iterator[LastCopy]:
-    """`rebuilds_offline` is Longhorn's global setting, which a volume can override."""
+def when_wiped(state: State, offline_rebuilding: str) -> Iterator[LastCopy]:
+    """Yield a hold for each volume and Node that must not be wiped. `offline_rebuilding` is the global setting."""
     for volume, replicas in in_use(state):
-        copies = [each.node for each in replicas if state.is_copy(each)]
-        by_default = setting_for(volume, rebuilds_offline) == "true"
-        rebuilds = {"enabled": True, "disabled": False}.get(volume.offline_rebuilding, by_default)
-        for node in sorted({each.node for each in replicas}):
-            if not set(copies) - {node}:
-                yield hold(
-                    node, volume, "has no healthy replica on another Node", spread(state, volume), *_loss(volume)
-                )
-            elif volume.state == "detached" and not rebuilds:
-                enable = merge_command(state.namespace, "volumes", volume.name, {"spec": _REBUILD})
-                fix = safe(f"let Longhorn rebuild {volume} while it is detached", enable)
-                yield hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
-            elif volume.state == "detached" and node in copies and len(copies) < volume.replicas:
-                yield hold(node, volume, "is detached and lacks a replica", _why(state, volume))
-        if volume.sharded:
-            for node in sorted(name for name, each in state.nodes.items() if each.disks):
-                yield hold(node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
+        yield from _of_replicas(state, volume, replicas, offline_rebuilding)
+        if volume.sharded:  # its shards are not read, so any Node with a disk may have one
+            for name in sorted(state.nodes):
+                if state.nodes[name].disks:
+                    yield hold(name, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
+
+
+def _of_replicas(state: State, volume: Volume, replicas: list[Replica], offline_rebuilding: str) -> Iterator[LastCopy]:
+    copies = [replica for replica in replicas if state.is_copy(replica)]
+    nodes_with_copy = {replica.node for replica in copies}
+    rebuilds_offline = _rebuilds_offline(volume, offline_rebuilding)
+    for node in sorted({replica.node for replica in replicas}):
+        if not nodes_with_copy - {node}:
+            yield hold(node, volume, "has no healthy replica on another Node", spread(state, volume), *_loss(volume))
+        elif volume.state != "detached":
+            continue  # it reports its robustness, so the health check waits for its rebuild
+        elif not rebuilds_offline:
+            enable = merge_command(state.namespace, "volumes", volume.name, {"spec": _REBUILD})
+            fix = safe(f"let Longhorn rebuild {volume} while it is detached", enable)
+            yield hold(node, volume, "is detached, so Longhorn would not rebuild its replica", fix)
+        elif node in nodes_with_copy and len(copies) < volume.replicas:
+            yield hold(node, volume, "is detached and lacks a replica", _await_rebuild(state, volume))
+
+
+def _rebuilds_offline(volume: Volume, global_setting: str) -> bool:
+    if volume.offline_rebuilding in ("enabled", "disabled"):
+        return volume.offline_rebuilding == "enabled"
+    return setting_for(volume, global_setting) == "true"
 
 
 def shortages(state: State) -> Iterator[Shortage]:
-    """Yield the volumes that lack a replica. One that was never written to lacks nothing."""
+    """Yield the volumes that lack a replica."""
     for volume, replicas in in_use(state):
-        if (alive := sum(map(state.is_copy, replicas))) < volume.replicas and (replicas or volume.faulted):
+        if not replicas and not volume.faulted:  # it was never written to
+            continue
+        alive = sum(state.is_copy(replica) for replica in replicas)
+        if alive < volume.replicas:
             text = f"Longhorn volume {volume.claim or volume.name} has {alive} of {volume.replicas} healthy replicas"
-            yield Shortage(text, spread(state, volume) if volume.faulted else _why(state, volume))
+            yield Shortage(text, spread(state, volume) if volume.faulted else _await_rebuild(state, volume))
 
 
 def in_use(state: State) -> list[tuple[Volume, list[Replica]]]:
     """Return each volume with those of its replicas that may hold data."""
-    replicas = defaultdict(list)
-    for each in state.replicas:
-        if each.used and each.node and not each.deleting:
-            replicas[each.volume].append(each)
-    return [(volume, replicas[name]) for name, volume in sorted(state.volumes.items()) if not volume.deleting]
+    by_volume = defaultdict(list)
+    for replica in state.replicas:
+        if replica.used and replica.node and not replica.deleting:
+            by_volume[replica.volume].append(replica)
+    return [(volume, by_volume[name]) for name, volume in sorted(state.volumes.items()) if not volume.deleting]
 
 
 def spread(state: State, volume: Volume) -> Remedy:
     """Return how a volume gets a replica on another Node."""
     if volume.faulted:
-        return inspection(
-            f"salvage, restore or delete {volume}", kubectl(state.namespace, "describe", "volumes", volume.name)
-        )
-    nodes = [each.node for each in state.replicas if each.volume == volume.name and state.is_copy(each)]
-    if len(nodes) < volume.replicas and not (nodes and volume.state == "detached"):
-        return _why(state, volume)
-    spec = {"numberOfReplicas": max(len(nodes) + 1, volume.replicas), "replicaSoftAntiAffinity": "disabled"}
-    spec |= _REBUILD if volume.state == "detached" or volume.strict_local else {}
-    spec |= {"dataLocality": "best-effort"} if volume.strict_local else {}
-    first = [Step(f"stop the workload of {volume}")] if volume.strict_local and volume.state != "detached" else []
+        describe = kubectl(state.namespace, "describe", "volumes", volume.name)
+        return inspection(f"salvage, restore or delete {volume}", describe)
+    copies = sum(state.is_copy(replica) for replica in state.replicas if replica.volume == volume.name)
+    is_detached = volume.state == "detached"
+    needs_offline_rebuild = is_detached and copies > 0
+    if copies < volume.replicas and not needs_offline_rebuild:  # it already asks for another replica
+        return _await_rebuild(state, volume)
+
+    spec = {"numberOfReplicas": max(copies + 1, volume.replicas), "replicaSoftAntiAffinity": "disabled"}
+    first_steps = []
+    if is_detached or volume.strict_local:
+        spec |= _REBUILD
+    if volume.strict_local:  # that allows only one replica, and can be changed only while the volume is detached
+        spec["dataLocality"] = "best-effort"
+        if not is_detached:
+            first_steps.append(Step(f"stop the workload of {volume}"))
     patch = merge_command(state.namespace, "volumes", volume.name, {"spec": spec})
-    return safe(f"give {volume} a replica on another Node", patch, *first)
+    return safe(f"give {volume} a replica on another Node", patch, *first_steps)
 
 
 def _loss(volume: Volume) -> Iterator[Remedy]:
@@ -73,7 +93,7 @@ def _loss(volume: Volume) -> Iterator[Remedy]:
         yield Remedy(f"if a database keeps the data of {volume} on other Nodes too, follow {SINGLE_REPLICAS}")
 
 
-def _why(state: State, volume: Volume) -> Remedy:
+def _await_rebuild(state: State, volume: Volume) -> Remedy:
     replicas = kubectl(state.namespace, "get", "replicas", "-l", f"longhornvolume={volume.name}")
     return inspection(f"wait for the rebuild of {volume}, which needs a Ready Node with room", replicas)
 

@@ -3,8 +3,8 @@
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, command, commands, kubectl
 from guards.storage.longhorn.record import Recorded
-from guards.storage.longhorn.state import State, is_block, path_of
-from guards.storage.longhorn.wiped import has_inherited, live_node, retirement
+from guards.storage.longhorn.state import Node, State, is_block, path_of
+from guards.storage.longhorn.wiped import has_inherited, require_live_node, retirement
 from guards.storage.steps import Refused
 
 
@@ -13,12 +13,13 @@ def require_return(state: State, old: Recorded, successor: str) -> None:
     if not old.disks:
         return
     missing = [uuid for uuid in old.by_uuid if _is_missed(state, uuid)]
-    node = live_node(state, successor) if successor else None
+    node = require_live_node(state, successor) if successor else None
     # Longhorn finds the default disk under a new Node name by itself, but not the other disks, nor any tags.
-    if node and not has_inherited(node, old) and (missing or _lacks_tags(state, old, successor)):
+    if node and not has_inherited(node, old) and (missing or _lacks_tags(node, old)):
+        inherit = command(state.namespace, changes.inherit(node, old))
         raise Refused(
             f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}. Next: mount the disks "
-            f"at their old paths{_formats(old)}, and run: {commands(state.namespace, [changes.inherit(node, old)])}"
+            f"at their old paths{_formatting_warning(old)}, and run: {inherit}"
         )
     if missing:
         disks = ", ".join(f"{path_of(old.by_uuid[uuid].spec)} ({uuid})" for uuid in missing)
@@ -34,33 +35,42 @@ def require_return(state: State, old: Recorded, successor: str) -> None:
 
 
 def _is_missed(state: State, uuid: str) -> bool:
-    return not state.serving(uuid) and bool(state.holders(uuid) or any(each.disk == uuid for each in state.replicas))
+    """Return whether a disk is Ready nowhere, although a Node or a replica still refers to it."""
+    if state.serving(uuid):
+        return False
+    return bool(state.holders(uuid)) or any(replica.disk == uuid for replica in state.replicas)
 
 
-def _lacks_tags(state: State, old: Recorded, successor: str) -> bool:
-    node = state.nodes[successor]
-    tags = {each.uuid: each.spec.get("tags") or () for each in node.disks}
-    pairs = [(old.tags, node.tags), *((each.spec.get("tags", ()), tags.get(each.uuid, ())) for each in old.disks)]
-    return any(set(before) - set(now) for before, now in pairs)
+def _lacks_tags(node: Node, old: Recorded) -> bool:
+    if not set(old.tags).issubset(node.tags):
+        return True
+    tags_by_uuid = {disk.uuid: disk.tags for disk in node.disks}
+    for disk in old.disks:
+        recorded_tags = set(disk.spec.get("tags", ()))
+        if not recorded_tags.issubset(tags_by_uuid.get(disk.uuid, ())):
+            return True
+    return False
 
 
 def _if_lost(state: State, old: Recorded, missing: list[str]) -> str:
-    lost = [each for each in state.replicas if each.disk in missing]
+    """Return the advice for disks that never come back."""
+    lost = [replica for replica in state.replicas if replica.disk in missing]
     if volumes := state.without_copy(lost):
         return f"They have the last replicas of the volumes {', '.join(volumes)}: do not remove them"
-    steps: list[Change] = []
+    removals: list[Change] = []
     for node in state.nodes.values():
-        if not (disks := [each for each in node.disks if each.uuid in missing]):
+        disks = [disk for disk in node.disks if disk.uuid in missing]
+        if not disks:
             continue
         if state.is_gone(node):
-            steps += changes.retire(node)
+            removals += changes.retire(node)
         else:
-            steps += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]
-    replicas = kubectl(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing)})")
-    typed = " && ".join([replicas, *(command(state.namespace, each) for each in steps)])
-    return f"If they are lost, have Longhorn rebuild their replicas{_formats(old)}: {typed}"
+            removals += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]
+    steps = [kubectl(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing)})")]
+    steps += [command(state.namespace, change) for change in removals]
+    return f"If they are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}: {' && '.join(steps)}"
 
 
-def _formats(old: Recorded) -> str:
-    devices = [path_of(each.spec) for each in old.disks if is_block(each.spec)]
+def _formatting_warning(old: Recorded) -> str:
+    devices = [path_of(disk.spec) for disk in old.disks if is_block(disk.spec)]
     return f" (Longhorn formats any other device that it finds at {', '.join(devices)})" if devices else ""

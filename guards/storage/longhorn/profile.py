@@ -1,5 +1,7 @@
 """The checks, waivers and permissions of `kind: longhorn`."""
 
+from collections.abc import Iterator
+
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Disks, Entry
@@ -41,19 +43,24 @@ def profile(entry: Entry) -> Profile:
             Phase.AFTER_MACHINE: Step(after, changes=wiped),
         },
         waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
-        reads=(
-            Grant(GROUP, ("nodes", "replicas", "volumes"), ("list",), namespace),
-            Grant(GROUP, ("settings",), ("get",), namespace, (OFFLINE_REBUILDING if wiped else DRAIN_POLICY,)),
-            *([Grant(GROUP, ("settings",), ("get",), namespace, (DRAIN_POLICY,), advisory=True)] if wiped else []),
-            Grant("", ("pods",), ("list",), namespace),
-            Grant("", ("nodes",), ("list",)),
-            *(HEARTBEATS if wiped else ()),
-        ),
+        reads=tuple(_reads(namespace, wiped=wiped)),
         changes=changes if wiped else (),
         manual="on the old Longhorn Node, disable scheduling and delete the replicas of each wiped disk, if their "
         "volumes have others; then remove that disk and add it again, or delete the Node if its name is gone",
         tested="tried once with Longhorn's controllers and webhooks; no volume was ever attached or rebuilt",
     )
+
+
+def _reads(namespace: str, *, wiped: bool) -> Iterator[Grant]:
+    yield Grant(GROUP, ("nodes", "replicas", "volumes"), ("list",), namespace)
+    if wiped:
+        yield Grant(GROUP, ("settings",), ("get",), namespace, (OFFLINE_REBUILDING,))
+    # `last-copy` depends on the drain policy only if the disks are kept.
+    yield Grant(GROUP, ("settings",), ("get",), namespace, (DRAIN_POLICY,), advisory=wiped)
+    yield Grant("", ("pods",), ("list",), namespace)
+    yield Grant("", ("nodes",), ("list",))
+    if wiped:
+        yield from HEARTBEATS
 
 
 def _checks(namespace: str) -> tuple[Check, ...]:

@@ -10,8 +10,10 @@ from guards.kube.fields import created, instant, items, required, text
 from guards.kube.ports import Object
 from guards.shared.workload_access import HEARTBEATS
 from guards.storage import volumes as core
+from guards.storage.conditions import ready_condition
+from guards.storage.longhorn.objects import read_node, read_replica, read_volume
 from guards.storage.longhorn.profile import GROUP, MANAGER, VERSION
-from guards.storage.longhorn.state import State, read_node, read_replica, read_volume, refreshed
+from guards.storage.longhorn.state import State, refreshed
 
 NODE = Kind("Node", GROUP, "nodes", (VERSION,))
 REPLICA = Kind("Replica", GROUP, "replicas", (VERSION,))
@@ -22,18 +24,18 @@ _RENEWAL_SECONDS = 15
 
 
 def read_state(reader: Client, namespace: str) -> State:
-    """Raises KubeError."""
-    nodes = dict(reader.list(core.NODE, "", "", _created_if_ready))
+    """Read Longhorn's objects, and the Nodes and managers that show whose status is current. Raises KubeError."""
+    kubernetes_nodes = dict(reader.list(core.NODE, "", "", _created_if_ready))
     managers = reader.list(core.POD, namespace, f"app={MANAGER}", _ready_since)
+    ready_nodes = {name: created_at for name, created_at in kubernetes_nodes.items() if created_at}
+    ready_managers = {node: ready_since for node, ready_since in managers if ready_since}
     return State(
         namespace=namespace,
-        nodes={each.name: each for each in reader.list(NODE, namespace, "", read_node)},
+        nodes={node.name: node for node in reader.list(NODE, namespace, "", read_node)},
         replicas=tuple(reader.list(REPLICA, namespace, "", read_replica)),
-        volumes={each.name: each for each in reader.list(VOLUME, namespace, "", read_volume)},
-        present=frozenset(nodes),
-        refreshed=refreshed(
-            {name: at for name, at in nodes.items() if at}, {name: at for name, at in managers if at}, reader.now()
-        ),
+        volumes={volume.name: volume for volume in reader.list(VOLUME, namespace, "", read_volume)},
+        present=frozenset(kubernetes_nodes),
+        refreshed=refreshed(ready_nodes, ready_managers, reader.now()),
     )
 
 
@@ -45,7 +47,7 @@ def read_setting(reader: Client, namespace: str, name: str) -> str:
         return ""
 
 
-def beating(reader: Client, sleep: Callable[[float], None]) -> frozenset[str]:
+def nodes_with_heartbeat(reader: Client, sleep: Callable[[float], None]) -> frozenset[str]:
     """Return the Nodes whose kubelet renews its Lease while this waits. It compares no clocks."""
     before = dict(reader.list(LEASE, HEARTBEATS[0].namespace, "", _renewal))
     sleep(_RENEWAL_SECONDS)
@@ -62,5 +64,5 @@ def _created_if_ready(node: Object) -> tuple[str, datetime | None]:
 
 
 def _ready_since(pod: Object) -> tuple[str, datetime | None]:
-    ready = next((each for each in items(pod, "status", "conditions") if text(each, "type") == "Ready"), {})
+    ready = ready_condition(items(pod, "status", "conditions"))
     return text(pod, "spec", "nodeName"), instant(ready, "lastTransitionTime") if core.is_ready(pod) else None

@@ -38,22 +38,18 @@ class Recorded(BaseModel):
 
     @property
     def by_uuid(self) -> dict[str, RecordedDisk]:
-        return {each.uuid: each for each in self.disks}
+        return {disk.uuid: disk for disk in self.disks}
 
 
 def record_of(node: Node) -> Record:
-    """A disk that Longhorn could never read has no UUID and no replicas, and is left out."""
-    disks = [
-        RecordedDisk(
-            uuid=each.uuid,
-            schedulable=each.schedulable,
-            spec={key: each.spec[key] for key in _INHERITED if each.spec.get(key) not in (None, "", [])},
-        )
-        for each in node.disks
-        if each.uuid
-    ]
-    found = Recorded(node=node.name, uid=node.uid, schedulable=node.schedulable, tags=[*node.tags], disks=disks)
-    return found.model_dump()
+    disks = []
+    for disk in node.disks:
+        if not disk.uuid:  # Longhorn could never read it, so it has no replicas
+            continue
+        spec = {key: disk.spec[key] for key in _INHERITED if disk.spec.get(key) not in (None, "", [])}
+        disks.append(RecordedDisk(uuid=disk.uuid, schedulable=disk.schedulable, spec=spec))
+    recorded = Recorded(node=node.name, uid=node.uid, schedulable=node.schedulable, tags=list(node.tags), disks=disks)
+    return recorded.model_dump()
 
 
 def parse_record(record: Record) -> Recorded:

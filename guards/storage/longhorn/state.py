@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.kube.fields import flag, is_deleting, items, mapping, required, text, texts, whole
+from guards.kube.fields import text
 from guards.kube.ports import Object
 
 SETTLE = timedelta(seconds=90)
@@ -33,6 +33,10 @@ class Disk:
     @property
     def path(self) -> str:
         return path_of(self.spec)
+
+    @property
+    def tags(self) -> Iterable[str]:
+        return self.spec.get("tags") or ()
 
     @property
     def schedulable(self) -> bool:
@@ -120,7 +124,12 @@ class State:
 
     def holders(self, uuid: str) -> list[tuple[Node, Disk]]:
         """Return where a disk is listed. One that moved to another Node is listed twice."""
-        return [(node, disk) for node in self.nodes.values() for disk in node.disks if disk.uuid == uuid]
+        holders = []
+        for node in self.nodes.values():
+            for disk in node.disks:
+                if disk.uuid == uuid:
+                    holders.append((node, disk))
+        return holders
 
     def serving(self, uuid: str) -> set[str]:
         """Return the Nodes on which a disk is Ready now."""
@@ -129,23 +138,27 @@ class State:
     def usable_disks(self, name: str) -> list[Disk]:
         """Return the disks of a Node that are Ready now, and may be given replicas."""
         node = self.nodes[name]
-        takes_replicas = node.schedulable and self.is_live(node)
-        return [each for each in node.disks if takes_replicas and each.ready.true and each.schedulable]
+        if not node.schedulable or not self.is_live(node):
+            return []
+        return [disk for disk in node.disks if disk.ready.true and disk.schedulable]
 
     def is_copy(self, replica: Replica) -> bool:
         """Return whether a replica is evidence that its volume's data exists."""
         volume = self.volumes.get(replica.volume)
-        if volume is None or volume.faulted or not replica.healthy or replica.deleting:
+        if volume is None or volume.faulted:
             return False
-        return (replica.running or volume.state != "attached") and replica.node in self.serving(replica.disk)
+        if not replica.healthy or replica.deleting:
+            return False
+        if volume.state == "attached" and not replica.running:  # it misses the volume's writes
+            return False
+        return replica.node in self.serving(replica.disk)
 
     def without_copy(self, lost: Iterable[Replica]) -> list[str]:
         """Return the volumes whose data would exist nowhere without these replicas, none of which is a copy."""
-        safe = {each.volume for each in self.replicas if self.is_copy(each)}
-        safe |= {each.name for each in self.volumes.values() if each.deleting}
-        return [
-            str(self.volumes.get(name, name)) for name in sorted({each.volume for each in lost if each.used} - safe)
-        ]
+        affected = {replica.volume for replica in lost if replica.used}
+        with_copy = {replica.volume for replica in self.replicas if self.is_copy(replica)}
+        deleting = {volume.name for volume in self.volumes.values() if volume.deleting}
+        return [str(self.volumes.get(name, name)) for name in sorted(affected - with_copy - deleting)]
 
 
 def refreshed(nodes: Mapping[str, datetime], managers: Mapping[str, datetime], now: datetime) -> frozenset[str]:
@@ -173,62 +186,3 @@ def path_of(spec: Object) -> str:
 
 def is_block(spec: Object) -> bool:
     return text(spec, "diskType") == "block"
-
-
-def read_node(item: Object) -> Node:
-    specs, statuses = mapping(item, "spec", "disks"), mapping(item, "status", "diskStatus")
-    disks = (
-        Disk(name, text(statuses, name, "diskUUID"), mapping(specs, name), _ready(mapping(statuses, name)))
-        for name in sorted(specs)
-    )
-    return Node(
-        name=required(item, "metadata", "name"),
-        uid=required(item, "metadata", "uid"),
-        version=required(item, "metadata", "resourceVersion"),
-        ready=_ready(mapping(item, "status")),
-        schedulable=flag(item, "spec", "allowScheduling"),
-        tags=texts(item, "spec", "tags"),
-        disks=tuple(disks),
-        unsynced=frozenset(specs.keys() ^ statuses.keys()),
-        annotations=mapping(item, "metadata", "annotations"),
-    )
-
-
-def _ready(status: Object) -> Condition:
-    found = next((each for each in items(status, "conditions") if text(each, "type") == "Ready"), {})
-    return Condition(text(found, "status") == "True", text(found, "reason"), text(found, "message"))
-
-
-def read_replica(item: Object) -> Replica:
-    spec = mapping(item, "spec")
-    return Replica(
-        name=required(item, "metadata", "name"),
-        uid=required(item, "metadata", "uid"),
-        version=required(item, "metadata", "resourceVersion"),
-        volume=required(item, "spec", "volumeName"),
-        node=text(spec, "nodeID"),
-        disk=text(spec, "diskID"),
-        healthy=bool(text(spec, "healthyAt")) and not text(spec, "failedAt") and flag(spec, "active"),
-        used=any(text(spec, key) for key in ("healthyAt", "lastHealthyAt", "failedAt")),
-        running=text(item, "status", "currentState") == "running",
-        deleting=is_deleting(item),
-    )
-
-
-def read_volume(item: Object) -> Volume:
-    bound = mapping(item, "status", "kubernetesStatus")
-    claim = "" if text(bound, "lastPVCRefAt") else text(bound, "pvcName")  # the name outlives the claim
-    return Volume(
-        name=required(item, "metadata", "name"),
-        claim=claim and f"{text(bound, 'namespace')}/{claim}",
-        replicas=whole(item, "spec", "numberOfReplicas") or 1,
-        state=text(item, "status", "state"),
-        faulted=text(item, "status", "robustness") == "faulted",
-        strict_local=text(item, "spec", "dataLocality") == "strict-local",
-        sharded=text(item, "spec", "dataLayout", "type") == "sharded",
-        engine=text(item, "spec", "dataEngine") or "v1",
-        offline_rebuilding=text(item, "spec", "offlineRebuilding"),
-        node_tags=frozenset(texts(item, "spec", "nodeSelector")),
-        disk_tags=frozenset(texts(item, "spec", "diskSelector")),
-        deleting=is_deleting(item),
-    )

@@ -12,23 +12,27 @@ from guards.storage.longhorn.state import State
 
 def usable_capacity(state: State, old: Recorded, successor: str) -> Capacity:
     """Count the disks that take replicas: the successor's, and recorded ones that have moved to another Node."""
-    found = sum(
-        name == successor or disk.uuid in old.by_uuid for name in state.nodes for disk in state.usable_disks(name)
-    )
-    wanted = sum(old.schedulable and each.schedulable for each in old.disks)
-    return Capacity(f"usable Longhorn disks on Node {successor}", found, wanted, tuple(_causes(state, successor)))
+    usable = 0
+    for name in state.nodes:
+        for disk in state.usable_disks(name):
+            if name == successor or disk.uuid in old.by_uuid:
+                usable += 1
+    wanted = sum(disk.schedulable for disk in old.disks) if old.schedulable else 0
+    return Capacity(f"usable Longhorn disks on Node {successor}", usable, wanted, tuple(_causes(state, successor)))
 
 
 def _causes(state: State, name: str) -> Iterator[Remedy]:
-    node, edit = state.nodes.get(name), kubectl(state.namespace, "edit", "nodes", name)
+    node = state.nodes.get(name)
     if node is None or not state.is_live(node):
         managers = f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER}"
         yield inspection(f"find out why no Longhorn manager reports on Node {name}", managers)
         return
-    if down := [f"{each.path} ({each.ready.reason or 'no status'})" for each in node.disks if not each.ready.true]:
+    if down := [f"{disk.path} ({disk.ready.reason or 'no status'})" for disk in node.disks if not disk.ready.true]:
         describe = kubectl(state.namespace, "describe", "nodes", name)
         yield inspection(f"mount or repair what is not Ready: {', '.join(down)}", describe)
-    disabled = [each.path for each in node.disks if not each.schedulable] if node.schedulable else [f"Node {name}"]
-    if disabled:
+    edit = kubectl(state.namespace, "edit", "nodes", name)
+    if not node.schedulable:  # that disables all its disks
+        yield safe(f"set allowScheduling for Node {name}", edit)
+    elif disabled := [disk.path for disk in node.disks if not disk.schedulable]:
         yield safe(f"set allowScheduling for {', '.join(disabled)}", edit)
     yield safe("mount a disk that spec.disks lacks, and add it there", edit)

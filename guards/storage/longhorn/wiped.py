@@ -18,13 +18,20 @@ from guards.storage.steps import Refused
 
 def next_changes(state: State, old: Recorded, successor: str) -> list[Change]:
     """Return nothing once all is done. `successor` is a Node name, or empty after a scale-down. Raises Refused."""
-    if successor and (patch := _inheritance(state, old, live_node(state, successor))):
-        return [patch]
-    dead = {uuid for uuid in old.by_uuid if _is_dead(state, uuid)}
-    return _replicas(state, dead) or _disks(state, old, dead) or retirement(state, old)
+    if successor:
+        inheritance = _inheritance(state, old, require_live_node(state, successor))
+        if inheritance:
+            return [inheritance]
+    dead_disks = {uuid for uuid in old.by_uuid if _is_dead(state, uuid)}
+    if deletions := _replica_deletions(state, dead_disks):
+        return deletions
+    if replacement := _disk_replacement(state, old, dead_disks):
+        return replacement
+    return retirement(state, old)
 
 
-def live_node(state: State, name: str) -> Node:
+def require_live_node(state: State, name: str) -> Node:
+    """Return a Longhorn Node. Raise Refused unless its status is current."""
     node = state.nodes.get(name)
     if node is None or not state.is_live(node):
         raise Refused(
@@ -41,12 +48,12 @@ def has_inherited(node: Node, old: Recorded) -> bool:
 def _inheritance(state: State, old: Recorded, node: Node) -> Patch | None:
     _require_synced(state, node)
     if not has_inherited(node, old):
-        paths = {each.path for each in node.disks}
-        added = (each.spec for each in old.disks if path_of(each.spec) not in paths)
+        existing_paths = {disk.path for disk in node.disks}
+        added = (disk.spec for disk in old.disks if path_of(disk.spec) not in existing_paths)
         return _unless_it_formats(state, changes.inherit(node, old), added)
-    paths = {path_of(each.spec) for each in old.disks}
+    recorded_paths = {path_of(disk.spec) for disk in old.disks}
     for disk in node.disks:
-        if disk.path in paths and not disk.uuid:
+        if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
                 f"Longhorn cannot read disk {disk.path} of Node {node.name}: {disk.ready.message or 'no status yet'}. "
                 f"Next: mount it, or change it with {_edit(state, node)}"
@@ -59,7 +66,10 @@ def _is_dead(state: State, uuid: str) -> bool:
     if state.serving(uuid):
         return False
     for node, disk in state.holders(uuid):
-        if not state.is_gone(node) and not (live_node(state, node.name) and disk.is_wiped):
+        if state.is_gone(node):  # no manager is left there to report the disk as wiped
+            continue
+        require_live_node(state, node.name)
+        if not disk.is_wiped:
             raise Refused(
                 f"Disk {disk.path} ({uuid}) of Longhorn Node {node.name} is neither back nor reported as wiped: "
                 f"{disk.ready.message or 'no status'}. Next: mount it, or remove it with {_edit(state, node)}"
@@ -67,48 +77,55 @@ def _is_dead(state: State, uuid: str) -> bool:
     return True
 
 
-def _replicas(state: State, dead: set[str]) -> list[Change]:
-    lost = [each for each in state.replicas if each.disk in dead]
-    left = [each for each in lost if not each.deleting]
-    if running := [each.name for each in left if each.running]:
+def _replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
+    """Return the deletions of the replicas on these disks. Raise Refused if one may be alive or needed."""
+    lost = [replica for replica in state.replicas if replica.disk in dead_disks]
+    to_delete = [replica for replica in lost if not replica.deleting]
+    if running := [replica.name for replica in to_delete if replica.running]:
         raise Refused(
             f"Longhorn reports the replicas {', '.join(running)} as running, although their disk is gone. "
             f"Next: {kubectl(state.namespace, 'describe', 'replicas', *running)}"
         )
-    if volumes := state.without_copy(left):
+    if volumes := state.without_copy(to_delete):
         cause = f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}"
-        look = inspection("bring back a Node or disk that has one", kubectl(state.namespace, "get", "replicas"))
+        rescue = inspection("bring back a Node or disk that has one", kubectl(state.namespace, "get", "replicas"))
         restore = Remedy(f"if none comes back, delete {', '.join(volumes)}, and restore their backups")
-        raise Refused(cause, remedies=(look, *_recreation(state, left), restore))
-    if lost and not left:
-        names = [each.name for each in lost]
+        raise Refused(cause, remedies=(rescue, *_recreation(state, to_delete), restore))
+    if lost and not to_delete:  # the next stage removes their disks, which must be empty by then
+        names = [replica.name for replica in lost]
         raise Refused(
             f"Longhorn is still deleting the replicas {', '.join(names)}. "
             f"Next: {kubectl(state.namespace, 'describe', 'replicas', *names)}"
         )
-    return [changes.delete_replica(each) for each in left]
+    return [changes.delete_replica(replica) for replica in to_delete]
 
 
 def _recreation(state: State, lost: list[Replica]) -> list[Remedy]:
     """Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go."""
-    volumes = (state.volumes[each.volume] for each in lost if each.used and each.volume in state.volumes)
-    single = next((each for each in volumes if each.replicas == 1 and each.claim and not each.deleting), None)
-    if single is None:
-        return []
-    text = (
-        f"if {single.claim} is of a database with a Ready primary elsewhere, destroy its instance ({SINGLE_REPLICAS})"
-    )
-    return [Remedy(text, f"kubectl cnpg destroy -n {single.claim.partition('/')[0]} CLUSTER INSTANCE")]
+    for replica in lost:
+        volume = state.volumes.get(replica.volume)
+        if not replica.used or volume is None or volume.deleting:
+            continue
+        if volume.replicas == 1 and volume.claim:
+            condition = f"if {volume.claim} is of a database with a Ready primary elsewhere"
+            destroy = f"kubectl cnpg destroy -n {volume.claim.partition('/')[0]} CLUSTER INSTANCE"
+            return [Remedy(f"{condition}, destroy its instance ({SINGLE_REPLICAS})", destroy)]
+    return []
 
 
-def _disks(state: State, old: Recorded, dead: set[str]) -> list[Change]:
+def _disk_replacement(state: State, old: Recorded, dead_disks: set[str]) -> list[Change]:
+    """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
-        disks = [each for each in node.disks if each.uuid in dead]
-        if disks and not state.is_gone(node):
-            _require_synced(state, node)
-            if any(each.schedulable for each in disks):  # Longhorn removes only a disabled disk
-                return [changes.disable_disks(node, disks)]
-            return [_unless_it_formats(state, changes.swap_disks(node, disks, old), (each.spec for each in disks))]
+        if state.is_gone(node):  # `retirement` deletes it with its disks
+            continue
+        disks = [disk for disk in node.disks if disk.uuid in dead_disks]
+        if not disks:
+            continue
+        _require_synced(state, node)
+        if any(disk.schedulable for disk in disks):  # Longhorn removes only a disabled disk
+            return [changes.disable_disks(node, disks)]
+        swap = changes.swap_disks(node, disks, old)
+        return [_unless_it_formats(state, swap, [disk.spec for disk in disks])]
     return []
 
 
@@ -120,11 +137,11 @@ def retirement(state: State, old: Recorded) -> list[Change]:
     if not state.is_gone(node):
         raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_managers(state)}")
     _require_synced(state, node)
-    others = [each.path for each in node.disks if each.uuid and each.uuid not in old.by_uuid]
-    others += [each.name for each in state.replicas if each.node == node.name]
-    if others:
+    unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in old.by_uuid]
+    replicas = [replica.name for replica in state.replicas if replica.node == node.name]
+    if unrecorded_disks or replicas:
         raise Refused(
-            f"Longhorn Node {node.name} is gone, but still has {', '.join(others)}. "
+            f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replicas)}. "
             "Next: if their data exists elsewhere, delete the Node's replicas, and run: "
             + commands(state.namespace, changes.retire(node))
         )
@@ -134,18 +151,21 @@ def retirement(state: State, old: Recorded) -> list[Change]:
 
 def _unless_it_formats(state: State, patch: Patch, added: Iterable[Object]) -> Patch:
     """Leave a patch to a person if Longhorn would format a device whose path may mean another one by now."""
-    unsure = [path_of(each) for each in added if is_block(each) and not path_of(each).startswith("/dev/disk/by-id/")]
-    if unsure:
+    devices = [path_of(spec) for spec in added if is_block(spec)]
+    ambiguous = [path for path in devices if not path.startswith("/dev/disk/by-id/")]
+    if ambiguous:
         raise Refused(
-            f"Longhorn would format {', '.join(unsure)} on Node {patch.node.name}, and only a path in /dev/disk/by-id "
-            f"identifies a device. Next: check or correct the path, and run: {command(state.namespace, patch)}"
+            f"Longhorn would format {', '.join(ambiguous)} on Node {patch.node.name}, "
+            "and only a path in /dev/disk/by-id identifies a device. "
+            f"Next: check or correct the path, and run: {command(state.namespace, patch)}"
         )
     return patch
 
 
 def _require_synced(state: State, node: Node) -> None:
     if node.unsynced and state.is_gone(node):
-        wanted = {each.name for each in node.disks}
+        # No manager will update the status, so the patch makes it list exactly the disks of the spec.
+        wanted = {disk.name for disk in node.disks}
         status: Object = {"diskStatus": {name: {} if name in wanted else None for name in sorted(node.unsynced)}}
         raise Refused(
             f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "

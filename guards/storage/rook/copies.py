@@ -4,15 +4,13 @@ Only Rook's objects are read. The step before each machine asks Ceph itself, and
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
 
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
-from guards.shared.remedies import inspection, safe
 from guards.shared.storage import Disks, Entry
-from guards.storage.copies import Copies, LastCopy, Shortage
-from guards.storage.rook import setup
+from guards.storage.copies import Copies, Shortage
+from guards.storage.rook import holds, setup
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
     DEPLOYMENT,
@@ -20,8 +18,6 @@ from guards.storage.rook.objects import (
     OSDS,
     TOOLBOX,
     Daemon,
-    Health,
-    ceph_command,
     daemon,
     health,
 )
@@ -35,82 +31,48 @@ POOL_OWNERS = (
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
-    """A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
+    namespace = entry.namespace
+    covered = _covered_claims(entry, reader)
+    monitors = _daemons(reader, namespace, MONITORS)
+    osds = _daemons(reader, namespace, OSDS)
 
-    The claim of an OSD is covered only if it is kept: the step never deletes a claim.
-    """
-    namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
-    apps = (MONITORS,) if wiped else (MONITORS, OSDS)
-    claims = [name for app in apps for each in reader.list(DEPLOYMENT, namespace, app, _claims) for name in each]
-    monitors, osds = _daemons(reader, namespace, MONITORS), _daemons(reader, namespace, OSDS)
-    last = list(
-        lost_quorums(namespace, monitors, len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claims)))
-    )
-    if wiped:
+    # A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
+    monitor_count = len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claims))
+    last = list(holds.lost_quorums(namespace, monitors, monitor_count))
+    if entry.disks is Disks.WIPED:
+        osds_per_node = Counter(osd.node for osd in osds)
         for kind in POOL_OWNERS:
             for owner in reader.list(kind, namespace, "", dict):
-                last += lost_pools(kind.name, owner, Counter(each.node for each in osds))
-    states = reader.list(CEPH_CLUSTER, namespace, "", health)
-    obstacles = [each for state in states for each in setup.lasting_warnings(namespace, state)]
+                last += holds.lost_pools(kind.name, owner, osds_per_node)
+
+    obstacles: list[setup.Obstacle] = []
+    missing: list[Shortage] = []
+    for cluster_health in reader.list(CEPH_CLUSTER, namespace, "", health):
+        obstacles += setup.lasting_warnings(namespace, cluster_health)
+        missing += holds.shortages(namespace, cluster_health)
     obstacles += setup.stranded_monitors(namespace, monitors)
-    held = [(each, osds) for each in obstacles]
+    for obstacle in obstacles:
+        last += holds.of_obstacle(namespace, obstacle, osds)
     if not any(reader.list(POD, namespace, TOOLBOX, is_ready)):
-        held += [(setup.missing_toolbox(namespace), [each for each in osds if each.pinned])]  # the others need no step
-    for (name, text, remedies), daemons in held:
-        nodes = sorted({each.node for each in daemons})
-        last += (LastCopy(node, f"{namespace}/{name}", text, remedies, "storage-setup") for node in nodes)
-    missing = tuple(each for state in states for each in shortages(namespace, state))
-    return Copies(frozenset(f"{namespace}/{name}" for name in claims), tuple(last), missing=missing)
+        pinned = [osd for osd in osds if osd.pinned]  # a portable OSD needs no step, and so no toolbox
+        last += holds.of_obstacle(namespace, setup.missing_toolbox(namespace), pinned)
+    return Copies(covered, tuple(last), missing=tuple(missing))
 
 
-def shortages(namespace: str, state: Health) -> Iterator[Shortage]:
-    """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
-    look = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
-    for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
-        if code in state.codes:
-            yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", look)
-
-
-def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployments: int) -> Iterator[LastCopy]:
-    """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
-
-    A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
-    """
-    total = max(len(monitors), deployments)
-    for node in sorted({each.node for each in monitors}):
-        survivors = sum(each.ready and each.node != node for each in monitors)
-        if 2 * survivors <= total:
-            text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
-            fix = safe("wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
-            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, (fix,))
-
-
-def lost_pools(kind: str, owner: Object, osds: Mapping[str, int]) -> Iterator[LastCopy]:
-    """Yield the Nodes that may hold more of an object than one of the owner's pools can lose."""
-    name, spec = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}", owner["spec"]
-    pools = (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
-    for node, count in sorted(osds.items()):
-        if cause := next(filter(None, (_weakness(pool, count) for pool in pools)), ""):
-            text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
-            yield LastCopy(node, name, text, (safe(f"give the pool of {name} size 3 and failureDomain host"),))
-
-
-def _weakness(pool: Object, osds_on_node: int) -> str:
-    coded = pool.get("erasureCoded", {})
-    if size := pool.get("replicated", {}).get("size"):
-        spare = size - 1
-    elif coded.get("dataChunks"):
-        spare = coded.get("codingChunks", 0)
-    else:
-        return ""  # no pool is defined here
-    if not spare:
-        return "has a pool without redundancy"
-    return "has a pool with failureDomain osd" if pool.get("failureDomain") == "osd" and osds_on_node > spare else ""
+def _covered_claims(entry: Entry, reader: Client) -> frozenset[str]:
+    apps = [MONITORS]
+    if entry.disks is not Disks.WIPED:  # the claim of a wiped OSD would have to go, and the step deletes none
+        apps.append(OSDS)
+    names = []
+    for app in apps:
+        for claims in reader.list(DEPLOYMENT, entry.namespace, app, _claims):
+            names += claims
+    return frozenset(f"{entry.namespace}/{name}" for name in names)
 
 
 def _claims(deployment: Object) -> list[str]:
     volumes = deployment["spec"]["template"]["spec"].get("volumes", ())
-    return [each["persistentVolumeClaim"]["claimName"] for each in volumes if "persistentVolumeClaim" in each]
+    return [volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume]
 
 
 def _daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
@@ -119,8 +81,8 @@ def _daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
     A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the
     data is then still on its Node.
     """
-    pods = [each for each in reader.list(POD, namespace, f"{app},!mon_canary", daemon) if each.node]
-    running = [each for each in pods if not each.finished]
-    names = {each.name for each in running}
-    stopped = {(each.name, each.node): each for each in pods if each.name not in names}
+    pods = [pod for pod in reader.list(POD, namespace, f"{app},!mon_canary", daemon) if pod.node]
+    running = [pod for pod in pods if not pod.finished]
+    running_names = {pod.name for pod in running}
+    stopped = {(pod.name, pod.node): pod for pod in pods if pod.name not in running_names}
     return [*running, *stopped.values()]

@@ -22,17 +22,28 @@ def why_unproven(toolbox: Toolbox, current: OsdMap, leaving: Collection[str], sl
         return "no manager is active, so the states of the placement groups are unknown"
     if down := others_down(current, leaving):
         return f"{named(down)} of another machine is down"
-    staying = [each for each in current.osds if each.up and each.uuid not in leaving]
-    answers = toolbox.run("tell", "osd.*", "flush_pg_stats", partial=True)  # it fails for the OSDs that are down
-    sent = {int(number): int(report) for number, report in re.findall(r"^osd\.(\d+): (\d+)$", answers, re.MULTILINE)}
-    if silent := [each for each in staying if each.number not in sent]:
+    staying = [osd for osd in current.osds if osd.up and osd.uuid not in leaving]
+    sent = _request_reports(toolbox)
+    if silent := [osd for osd in staying if osd.number not in sent]:  # the map still shows a hung OSD as up
         return f"{named(silent)} of another machine does not answer"
     for _ in range(_POLLS):
-        known = {each["osd"]: each["seq"] for each in toolbox.read("pg", "dump", "osds").get("osd_stats", ())}
-        if all(known.get(each.number, 0) >= sent[each.number] for each in staying):
-            return why_needed(current, groups(toolbox.read("pg", "ls")), {each.number for each in staying})
+        received = _received_reports(toolbox)
+        if all(received.get(osd.number, 0) >= sent[osd.number] for osd in staying):
+            return why_needed(current, groups(toolbox.read("pg", "ls")), {osd.number for osd in staying})
         sleep(_POLL_SECONDS)
     return "the manager has not received the current statistics of every OSD"
+
+
+def _request_reports(toolbox: Toolbox) -> dict[int, int]:
+    """Make every OSD send its statistics, and return the sequence number of each report, by OSD."""
+    output = toolbox.run("tell", "osd.*", "flush_pg_stats", partial=True)  # it fails for the OSDs that are down
+    answers = re.findall(r"^osd\.(\d+): (\d+)$", output, re.MULTILINE)
+    return {int(osd): int(sequence) for osd, sequence in answers}
+
+
+def _received_reports(toolbox: Toolbox) -> dict[int, int]:
+    """Return the sequence number of the latest report that the manager has, by OSD."""
+    return {stats["osd"]: stats["seq"] for stats in toolbox.read("pg", "dump", "osds").get("osd_stats", ())}
 
 
 def map_of(toolbox: Toolbox, fsid: str) -> OsdMap:

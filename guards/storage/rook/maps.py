@@ -39,11 +39,11 @@ class OsdMap:
     noout_buckets: frozenset[str]
 
     def having(self, uuids: Collection[str]) -> list[Osd]:
-        return [each for each in self.osds if each.uuid in uuids]
+        return [osd for osd in self.osds if osd.uuid in uuids]
 
     def next_numbers(self, count: int) -> list[int]:
         """Return the numbers that Ceph gives to so many new OSDs: the lowest free ones."""
-        taken = {each.number for each in self.osds}
+        taken = {osd.number for osd in self.osds}
         return [number for number in range(len(taken) + count) if number not in taken][:count]
 
 
@@ -61,48 +61,66 @@ class Group:
 
 def osd_map(dump: Object) -> OsdMap:
     """Parse `ceph osd dump`."""
-    osds = (
-        Osd(each["osd"], each["uuid"], bool(each["up"]), bool(each["in"] and each["up_from"]), "noout" in each["state"])
-        for each in dump["osds"]
+    osds = (_osd(row) for row in dump["osds"])
+    pools = {row["pool"]: Pool(row["pool_name"], row["min_size"], row["pg_num"]) for row in dump["pools"]}
+    noout_buckets = frozenset(name for name, flags in dump["crush_node_flags"].items() if "noout" in flags)
+    return OsdMap(dump["fsid"], tuple(osds), pools, noout_buckets)
+
+
+def _osd(row: Object) -> Osd:
+    return Osd(
+        number=row["osd"],
+        uuid=row["uuid"],
+        up=bool(row["up"]),
+        has_data=bool(row["in"] and row["up_from"]),
+        noout="noout" in row["state"],
     )
-    pools = {each["pool"]: Pool(each["pool_name"], each["min_size"], each["pg_num"]) for each in dump["pools"]}
-    flagged = frozenset(name for name, flags in dump["crush_node_flags"].items() if "noout" in flags)
-    return OsdMap(dump["fsid"], tuple(osds), pools, flagged)
 
 
 def groups(listing: Object) -> list[Group]:
-    """Parse `ceph pg ls`. A manager that has not heard from all OSDs yet lists none."""
-    return [_group(each) for each in listing.get("pg_stats", ())] if listing["pg_ready"] else []
+    """Parse `ceph pg ls`."""
+    if not listing["pg_ready"]:  # the manager has not heard from all OSDs yet
+        return []
+    return [_group(stats) for stats in listing.get("pg_stats", ())]
 
 
 def _group(stats: Object) -> Group:
     states = frozenset(stats["state"].split("+"))
     # As in `ceph osd ok-to-stop`. A shard of an erasure-coded pool is written as `OSD(SHARD)`.
     complete = stats["avail_no_missing"] if "degraded" in states else stats["acting"]
-    copies = {int(osd): shard or osd for osd, _, shard in (str(each).partition("(") for each in complete)}
+    copies = {}
+    for holder in complete:
+        osd, _, shard = str(holder).partition("(")
+        copies[int(osd)] = shard or osd
     pool = int(stats["pgid"].partition(".")[0])
     return Group(stats["pgid"], pool, states, copies, stats["stat_sum"]["num_objects_unfound"] > 0)
 
 
 def others_down(current: OsdMap, leaving: Collection[str]) -> list[Osd]:
     """Return the OSDs that should have data and are down, apart from those with these UUIDs."""
-    return [each for each in current.osds if each.has_data and not each.up and each.uuid not in leaving]
+    return [osd for osd in current.osds if osd.has_data and not osd.up and osd.uuid not in leaving]
 
 
-def why_needed(current: OsdMap, found: Sequence[Group], staying: Collection[int]) -> str:
+def why_needed(current: OsdMap, all_groups: Sequence[Group], staying: Collection[int]) -> str:
     """Return why the data may need more than the `staying` OSDs. Empty if every pool has `min_size` copies on them."""
     for number, pool in current.pools.items():
-        own = [each for each in found if each.pool == number]
-        if len(own) < pool.groups:
-            return f"the manager knows {len(own)} of the {pool.groups} placement groups of pool {pool.name}"
-        for group in own:
-            what = f"placement group {group.name} of pool {pool.name}"
-            if "active" not in group.states or group.states & _DOUBTFUL:
-                return f"{what} is {'+'.join(sorted(group.states))}"
-            if group.unfound:
-                return f"{what} has unfound objects"
-            if (left := len({copy for osd, copy in group.complete.items() if osd in staying})) < pool.min_size:
-                return f"{what} has {left} complete copies on other OSDs, and needs {pool.min_size}"
+        pool_groups = [group for group in all_groups if group.pool == number]
+        if len(pool_groups) < pool.groups:
+            return f"the manager knows {len(pool_groups)} of the {pool.groups} placement groups of pool {pool.name}"
+        for group in pool_groups:
+            if risk := _risk(group, pool, staying):
+                return f"placement group {group.name} of pool {pool.name} {risk}"
+    return ""
+
+
+def _risk(group: Group, pool: Pool, staying: Collection[int]) -> str:
+    if "active" not in group.states or group.states & _DOUBTFUL:
+        return f"is {'+'.join(sorted(group.states))}"
+    if group.unfound:
+        return "has unfound objects"
+    copies = {copy for osd, copy in group.complete.items() if osd in staying}  # duplicates of a shard count once
+    if len(copies) < pool.min_size:
+        return f"has {len(copies)} complete copies on other OSDs, and needs {pool.min_size}"
     return ""
 
 

@@ -21,20 +21,24 @@ MUTED_FOR = "24h"
 
 
 def setting(toolbox: Toolbox, current: OsdMap, uuids: Collection[str]) -> list[Action]:
-    free = [each for each in current.having(uuids) if not each.noout]
-    actions = [Action(f"set noout on {each} ({each.uuid})", partial(_set, toolbox, each)) for each in free]
-    ours = _marked(toolbox)
-    kept = {f"{each} has flags noout" for each in current.osds if each.noout and each.uuid in ours}
-    expected = kept | {f"{each} has flags noout" for each in free}
-    if free or (kept and not _warning(toolbox).get("muted")):
+    """Return what sets the flag on these OSDs, and mutes its warning."""
+    # A flag that somebody else has set gets no mark, so that it is not cleared later.
+    unflagged = [osd for osd in current.having(uuids) if not osd.noout]
+    actions = [Action(f"set noout on {osd} ({osd.uuid})", partial(_set, toolbox, osd)) for osd in unflagged]
+    flagged_earlier = [osd for osd in current.having(_marked(toolbox)) if osd.noout]
+    # An earlier attempt may have ended between setting the flag and muting the warning.
+    if unflagged or (flagged_earlier and not _warning(toolbox).get("muted")):
+        expected = {f"{osd} has flags noout" for osd in (*flagged_earlier, *unflagged)}
         actions.append(Action("mute the warning about it", partial(_mute, toolbox, expected)))
     return actions
 
 
 def clearing(toolbox: Toolbox, current: OsdMap, uuids: Collection[str] | None) -> list[Action]:
     """Return what clears our flag from these OSDs, or from all (None)."""
-    ours = [uuid for uuid in _marked(toolbox) if uuids is None or uuid in uuids]
-    return [Action(f"clear noout of OSD {uuid}", partial(_clear, toolbox, current, uuid)) for uuid in ours]
+    marked = _marked(toolbox)
+    if uuids is not None:
+        marked = [uuid for uuid in marked if uuid in uuids]
+    return [Action(f"clear noout of OSD {uuid}", partial(_clear, toolbox, current, uuid)) for uuid in marked]
 
 
 def _marked(toolbox: Toolbox) -> list[str]:
@@ -50,9 +54,10 @@ def _set(toolbox: Toolbox, osd: Osd) -> None:
     toolbox.run("osd", "set-group", "noout", str(osd))
 
 
-def _mute(toolbox: Toolbox, ours: set[str]) -> None:
+def _mute(toolbox: Toolbox, expected: set[str]) -> None:
     """Mute the warning, unless it is also about somebody else's flag."""
-    if (raised := {each["message"] for each in _warning(toolbox).get("detail", ())}) and raised <= ours:
+    messages = {detail["message"] for detail in _warning(toolbox).get("detail", ())}
+    if messages and messages <= expected:
         toolbox.run("health", "mute", "OSD_FLAGS", MUTED_FOR)
 
 

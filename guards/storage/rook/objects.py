@@ -39,16 +39,20 @@ class OsdDeployment:
 
 
 def osd_deployment(item: Object) -> OsdDeployment:
-    head, pod = item["metadata"], item["spec"]["template"]["spec"]
-    variables = {each["name"]: each.get("value", "") for box in pod["containers"] for each in box.get("env", ())}
+    metadata = item["metadata"]
+    pod = item["spec"]["template"]["spec"]
+    variables = {}
+    for container in pod["containers"]:
+        for variable in container.get("env", ()):
+            variables[variable["name"]] = variable.get("value", "")
     return OsdDeployment(
-        name=head["name"],
-        uid=head["uid"],
-        version=head["resourceVersion"],
+        name=metadata["name"],
+        uid=metadata["uid"],
+        version=metadata["resourceVersion"],
         uuid=variables.get("ROOK_OSD_UUID", ""),
-        host=head["labels"].get("topology-location-host", ""),
+        host=metadata["labels"].get("topology-location-host", ""),
         selector=pod.get("nodeSelector", {}),
-        on_claim="ceph.rook.io/pvc" in head["labels"],
+        on_claim="ceph.rook.io/pvc" in metadata["labels"],
         running=bool(item.get("status", {}).get("readyReplicas")),
     )
 
@@ -69,10 +73,19 @@ class Daemon:
     node_addresses: frozenset[str]
 
 
+def _public_address(pod: Object) -> str:
+    for container in items(pod, "spec", "containers"):
+        for argument in texts(container, "args"):
+            option, _, value = argument.partition("=")
+            if option == "--public-addr":
+                return value
+    return ""
+
+
 def daemon(pod: Object) -> Daemon:
-    arguments = (word.partition("=") for box in items(pod, "spec", "containers") for word in texts(box, "args"))
-    announced = next((value for option, _, value in arguments if option == "--public-addr"), "")
-    addresses = text(pod, "status", "hostIP"), *(text(each, "ip") for each in items(pod, "status", "hostIPs"))
+    announced = _public_address(pod)
+    addresses = [text(pod, "status", "hostIP")]
+    addresses += [text(address, "ip") for address in items(pod, "status", "hostIPs")]
     return Daemon(
         name=label(pod, "ceph_daemon_id") or "",
         node=text(pod, "spec", "nodeName"),
@@ -103,8 +116,10 @@ def health(cluster: Object) -> Health:
 
 def listed_nodes(cluster: Object) -> frozenset[str] | None:
     """Return the only Nodes on whose disks a CephCluster makes OSDs. None if it does not choose them by name."""
-    names = frozenset(text(each, "name") for each in items(cluster, "spec", "storage", "nodes"))
-    return names if names and not flag(cluster, "spec", "storage", "useAllNodes") else None
+    names = frozenset(text(node, "name") for node in items(cluster, "spec", "storage", "nodes"))
+    if not names or flag(cluster, "spec", "storage", "useAllNodes"):
+        return None
+    return names
 
 
 @dataclass(frozen=True, slots=True)

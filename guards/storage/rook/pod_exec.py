@@ -34,34 +34,40 @@ class Finished:
 
 def execute(endpoint: Endpoint, container: Container, command: Sequence[str], seconds: float) -> Finished:
     """Return how a command ended. Raise KubeError if that is not known after `seconds`: it may then still run."""
-    what = f"exec in pod {container.namespace}/{container.pod}"
+    subject = f"exec in pod {container.namespace}/{container.pod}"
     query = urlencode({"container": container.name, "stdout": "true", "stderr": "true", "command": command}, doseq=True)
     path = f"/api/v1/namespaces/{quote(container.namespace)}/pods/{quote(container.pod)}/exec?{query}"
-    channels = {each: bytearray() for each in (_STDOUT, _STDERR, _STATUS)}
     deadline = steady() + seconds
     try:
         with ExitStack() as stack:
             stream = _open(endpoint, path, seconds)
             stack.callback(stream.shutdown)  # `close` would wait for the other side
-            while not channels[_STATUS]:
-                if (left := deadline - steady()) <= 0:
-                    raise TimeoutError
-                stream.settimeout(left)
-                opcode, frame = stream.recv_data(control_frame=True)  # pings must not extend the deadline
-                if opcode == websocket.ABNF.OPCODE_CLOSE:
-                    raise Unreachable(f"{what}: the connection ended before the command did")
-                if opcode == websocket.ABNF.OPCODE_BINARY and frame[:1] in channels:
-                    channels[frame[:1]] += frame[1:]
+            channels = _receive(stream, deadline, subject)
     except websocket.WebSocketBadStatusException as error:
         if error.status_code in (401, 403):
-            raise Forbidden(f"{what}: HTTP {error.status_code}. Next: run capi-rollout connect") from error
-        raise Unreachable(f"{what}: HTTP {error.status_code}") from error
+            raise Forbidden(f"{subject}: HTTP {error.status_code}. Next: run capi-rollout connect") from error
+        raise Unreachable(f"{subject}: HTTP {error.status_code}") from error
     except (TimeoutError, websocket.WebSocketTimeoutException) as error:
-        raise Unreachable(f"{what}: no result within {seconds:.0f}s") from error
+        raise Unreachable(f"{subject}: no result within {seconds:.0f}s") from error
     except (OSError, websocket.WebSocketException) as error:
-        raise Unreachable(f"{what}: {error}") from error
-    output, errors, status = (each.decode(errors="replace") for each in channels.values())
-    return Finished(_exit_code(status, what), output, errors)
+        raise Unreachable(f"{subject}: {error}") from error
+    return Finished(_exit_code(channels[_STATUS], subject), channels[_STDOUT], channels[_STDERR])
+
+
+def _receive(stream: websocket.WebSocket, deadline: float, subject: str) -> dict[bytes, str]:
+    """Return the text of each channel, once the command's status has arrived."""
+    channels = {channel: bytearray() for channel in (_STDOUT, _STDERR, _STATUS)}
+    while not channels[_STATUS]:
+        seconds_left = deadline - steady()
+        if seconds_left <= 0:
+            raise TimeoutError
+        stream.settimeout(seconds_left)
+        opcode, frame = stream.recv_data(control_frame=True)  # pings must not extend the deadline
+        if opcode == websocket.ABNF.OPCODE_CLOSE:
+            raise Unreachable(f"{subject}: the connection ended before the command did")
+        if opcode == websocket.ABNF.OPCODE_BINARY and frame[:1] in channels:  # the first byte names the channel
+            channels[frame[:1]] += frame[1:]
+    return {channel: data.decode(errors="replace") for channel, data in channels.items()}
 
 
 def _open(endpoint: Endpoint, path: str, seconds: float) -> websocket.WebSocket:
@@ -84,11 +90,11 @@ def _open(endpoint: Endpoint, path: str, seconds: float) -> websocket.WebSocket:
     )
 
 
-def _exit_code(text: str, what: str) -> int:
+def _exit_code(text: str, subject: str) -> int:
     try:
         status = json.loads(text)
         if status["status"] == "Success":
             return 0
-        return next(int(each["message"]) for each in status["details"]["causes"] if each["reason"] == "ExitCode")
+        return next(int(cause["message"]) for cause in status["details"]["causes"] if cause["reason"] == "ExitCode")
     except (ValueError, LookupError, TypeError, StopIteration) as error:
-        raise Unreachable(f"{what}: the command did not run: {text:.300}") from error
+        raise Unreachable(f"{subject}: the command did not run: {text:.300}") from error

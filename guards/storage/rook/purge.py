@@ -12,7 +12,10 @@ from guards.storage.steps import FRESH, Action, Call, Refused
 
 def leaving(call: Call, recorded: Recorded) -> list[str]:
     """Return the UUIDs of the OSDs on all machines that the replacement removes. The data must need none of them."""
-    return [*recorded.osds, *(uuid for record in call.others for uuid in record.get("osds", ()))]
+    uuids = list(recorded.osds)
+    for record in call.others:
+        uuids += record.get("osds", ())
+    return uuids
 
 
 def purges(
@@ -20,26 +23,25 @@ def purges(
 ) -> list[Action]:
     """Return what purges the recorded OSDs that Ceph still has. Raise Refused if one may be alive or needed."""
     osds = current.having(recorded.osds)
-    what, look = f"{named(osds)} in {toolbox.namespace} not purged", toolbox.by_hand("health detail")
-    running = {each.uuid for each in deployments if each.running}
-    if alive := [each for each in osds if each.up or each.uuid in running]:
+    not_purged = f"{named(osds)} in {toolbox.namespace} not purged"
+    # The pod of an OSD that has just started can be Ready before the map shows the OSD as up.
+    running = {deployment.uuid for deployment in deployments if deployment.running}
+    if alive := [osd for osd in osds if osd.up or osd.uuid in running]:
         raise Refused(
-            f"{what}: {named(alive)} is running, so its disk survived. Next: purge the others by hand; "
+            f"{not_purged}: {named(alive)} is running, so its disk survived. Next: purge the others by hand; "
             "if replacements keep the disks, set `disks: kept`"
         )
     if cause := why_unproven(toolbox, current, leaving(call, recorded), call.sleep):
-        raise Refused(f"{what}: {cause}. Next: repair Ceph, starting with {look}")
-    claimed = {each.uuid for each in deployments if each.on_claim}
-    if all(each.uuid in claimed for each in osds):
+        raise Refused(f"{not_purged}: {cause}. Next: repair Ceph, starting with {toolbox.by_hand('health detail')}")
+
+    on_claims = {deployment.uuid for deployment in deployments if deployment.on_claim}
+    purgeable = [osd for osd in osds if osd.uuid not in on_claims]
+    if not purgeable:
         raise Refused(
-            f"{what}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
-            f"{toolbox.namespace} rook purge-osd {','.join(str(each.number) for each in osds)} --force`"
+            f"{not_purged}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
+            f"{toolbox.namespace} rook purge-osd {','.join(str(osd.number) for osd in osds)} --force`"
         )
-    return [
-        Action(f"purge {each} ({each.uuid})", partial(_purge, call, toolbox, recorded, each))
-        for each in osds
-        if each.uuid not in claimed
-    ]
+    return [Action(f"purge {osd} ({osd.uuid})", partial(_purge, call, toolbox, recorded, osd)) for osd in purgeable]
 
 
 def _purge(call: Call, toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
@@ -47,10 +49,11 @@ def _purge(call: Call, toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
 
     `osd purge` waits for a manager, which forwards it as `purge-actual`. The monitors refuse that if the OSD is up.
     """
-    crashes = [each["crash_id"] for each in toolbox.read("crash", "ls-new") if each["entity_name"] == str(osd)]
+    crashes = [crash["crash_id"] for crash in toolbox.read("crash", "ls-new") if crash["entity_name"] == str(osd)]
     current = map_of(toolbox, recorded.fsid)
-    renumbered = [each.number for each in current.having([osd.uuid])] != [osd.number]
-    if renumbered or others_down(current, leaving(call, recorded)):
+    # The command takes a number, which Ceph reuses, so that must still belong to the recorded UUID.
+    current_numbers = [match.number for match in current.having([osd.uuid])]
+    if current_numbers != [osd.number] or others_down(current, leaving(call, recorded)):
         raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.by_hand('osd tree')}")
     for crash in crashes:
         toolbox.run("crash", "archive", crash)
@@ -60,31 +63,36 @@ def _purge(call: Call, toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
 def leftovers(
     call: Call, toolbox: Toolbox, current: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
 ) -> Iterator[Action]:
-    """Yield what removes the CRUSH hosts, Deployments and keys of purged OSDs.
-
-    The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks. Rook clears its own
-    `noout` only from a host that has a Deployment. A purged OSD's pod creates its key anew whenever it restarts, and
-    Ceph then refuses the new OSD that would get the same number.
-    """
-    in_use = {each.host for each in deployments if each.uuid not in recorded.osds}
-    for bucket in toolbox.read("osd", "tree")["nodes"]:
-        host = bucket["name"]
-        if bucket["type"] != "host" or host not in recorded.hosts or host in in_use:
-            continue
-        if not bucket["children"]:  # its flags go with it
-            yield Action(f"remove the empty CRUSH host {host}", partial(_change, toolbox, "crush", "rm", host))
-        elif host in current.noout_buckets:
-            yield Action(f"clear noout of CRUSH host {host}", partial(_change, toolbox, "unset-group", "noout", host))
-    for each in deployments:
-        if each.uuid in recorded.osds:
-            delete = partial(call.changer().delete, DEPLOYMENT, toolbox.namespace, each.name, each.uid, each.version)
-            yield Action(f"delete Deployment {toolbox.namespace}/{each.name}", delete)
+    """Yield what removes the CRUSH hosts, Deployments and keys of purged OSDs."""
+    # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.
+    hosts_in_use = {deployment.host for deployment in deployments if deployment.uuid not in recorded.osds}
+    yield from _host_cleanup(toolbox, current, set(recorded.hosts) - hosts_in_use)
+    namespace = toolbox.namespace
+    for deployment in deployments:
+        if deployment.uuid in recorded.osds:
+            client = call.changer()
+            delete = partial(client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.version)
+            yield Action(f"delete Deployment {namespace}/{deployment.name}", delete)
     yield from stale_keys(toolbox, current, recorded)
 
 
+def _host_cleanup(toolbox: Toolbox, current: OsdMap, unused_hosts: set[str]) -> Iterator[Action]:
+    for bucket in toolbox.read("osd", "tree")["nodes"]:
+        host = bucket["name"]
+        if bucket["type"] != "host" or host not in unused_hosts:
+            continue
+        if not bucket["children"]:  # its flags go with it
+            yield Action(f"remove the empty CRUSH host {host}", partial(_change, toolbox, "crush", "rm", host))
+        elif host in current.noout_buckets:  # Rook clears its own flag only from a host that has a Deployment
+            yield Action(f"clear noout of CRUSH host {host}", partial(_change, toolbox, "unset-group", "noout", host))
+
+
 def stale_keys(toolbox: Toolbox, current: OsdMap, recorded: Recorded) -> Iterator[Action]:
-    """Yield what removes the keys of the numbers that the successor's OSDs will get."""
-    keys = {each["entity"] for each in toolbox.read("auth", "ls")["auth_dump"]}
+    """Yield what removes the keys of the numbers that the successor's OSDs will get.
+
+    A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
+    """
+    keys = {key["entity"] for key in toolbox.read("auth", "ls")["auth_dump"]}
     for number in current.next_numbers(len(recorded.osds)):
         if f"osd.{number}" in keys:
             yield Action(f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number))
@@ -92,7 +100,7 @@ def stale_keys(toolbox: Toolbox, current: OsdMap, recorded: Recorded) -> Iterato
 
 def _remove_key(toolbox: Toolbox, recorded: Recorded, number: int) -> None:
     """Read the map again, because a new OSD may have got the number, and with it this key, since the first reading."""
-    if all(each.number != number for each in map_of(toolbox, recorded.fsid).osds):
+    if all(osd.number != number for osd in map_of(toolbox, recorded.fsid).osds):
         toolbox.run("auth", "rm", f"osd.{number}", within=FRESH)
 
 

@@ -40,12 +40,19 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
 
 def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:
     """On the host network, Rook does not stop a monitor that has lost its address, so no new one fits on its Node."""
-    for each in monitors:
-        if not each.ready and each.address and each.node_addresses and each.address not in each.node_addresses:
-            name = f"rook-ceph-mon-{each.name}"
-            cause = f"{namespace}/{name} is down, and its address {each.address} is not that of Node {each.node}"
-            stop = f"kubectl -n {namespace} scale deployment {name} --replicas=0"
-            fix = safe(
-                f"if the address of Node {each.node} has changed, stop the monitor, so that Rook replaces it", stop
-            )
-            yield name, cause, (fix,)
+    for monitor in monitors:
+        if monitor.ready or not _has_lost_its_address(monitor):
+            continue
+        name = f"rook-ceph-mon-{monitor.name}"
+        cause = f"{namespace}/{name} is down, and its address {monitor.address} is not that of Node {monitor.node}"
+        stop = f"kubectl -n {namespace} scale deployment {name} --replicas=0"
+        text = f"if the address of Node {monitor.node} has changed, stop the monitor, so that Rook replaces it"
+        yield name, cause, (safe(text, stop),)
+
+
+def _has_lost_its_address(monitor: Daemon) -> bool:
+    if not monitor.address:  # it is on the pod network
+        return False
+    if not monitor.node_addresses:  # the kubelet has not reported them yet
+        return False
+    return monitor.address not in monitor.node_addresses

@@ -10,7 +10,7 @@ from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
 from guards.storage.rook import noout, operator, purge, successor
 from guards.storage.rook.evidence import map_of, why_unproven
-from guards.storage.rook.maps import osd_map
+from guards.storage.rook.maps import Osd, osd_map
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
     DEPLOYMENT,
@@ -21,27 +21,30 @@ from guards.storage.rook.objects import (
     listed_nodes,
     osd_deployment,
 )
-from guards.storage.rook.toolbox import require_toolbox, toolbox_of
+from guards.storage.rook.toolbox import Toolbox, require_toolbox, toolbox_of
 from guards.storage.rules import may_return
 from guards.storage.steps import Action, Call, Record, Refused, node_named
 
 
 def record(call: Call) -> Record:
-    namespace, node = call.entry.namespace, call.values["node"]
+    namespace = call.entry.namespace
+    node = call.values["node"]
     if not node:
         return {}
     labels = _labels(call, node)
-    local = [each for each in _deployments(call) if each.is_on(labels)]
+    local = [deployment for deployment in _deployments(call) if deployment.is_on(labels)]
     if not local:
         return {}
     require_toolbox(call)  # a drill only records, and must fail where the step would
     fsids = call.reader.list(CEPH_CLUSTER, namespace, "", lambda item: text(item, "status", "ceph", "fsid"))
-    if len(fsids) != 1 or not fsids[0] or not all(each.uuid for each in local):
+    uuids = [deployment.uuid for deployment in local]
+    if len(fsids) != 1 or not fsids[0] or not all(uuids):
         raise Refused(
             f"the OSDs of Node {node} cannot be identified: {namespace} needs one CephCluster with status.ceph.fsid, "
             f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe {CEPH_CLUSTERS}`"
         )
-    return asdict(Recorded(fsids[0], sorted(each.uuid for each in local), sorted({each.host for each in local})))
+    hosts = {deployment.host for deployment in local}
+    return asdict(Recorded(fsids[0], sorted(uuids), sorted(hosts)))
 
 
 def describe(record: Record) -> str:
@@ -49,7 +52,8 @@ def describe(record: Record) -> str:
 
 
 def prepare(call: Call, record: Record) -> list[Action]:
-    recorded, toolbox = _parsed(record), toolbox_of(call)
+    recorded = _parsed(record)
+    toolbox = toolbox_of(call)
     current = map_of(toolbox, recorded.fsid)
     if call.entry.disks is Disks.KEPT:
         return noout.setting(toolbox, current, recorded.osds)
@@ -62,31 +66,45 @@ def prepare(call: Call, record: Record) -> list[Action]:
 
 
 def discard(call: Call, record: Record) -> list[Action]:
-    recorded, toolbox = _parsed(record), toolbox_of(call)
-    current, deployments = map_of(toolbox, recorded.fsid), _deployments(call)
-    remove = purge.purges if current.having(recorded.osds) else purge.leftovers
-    return list(remove(call, toolbox, current, recorded, deployments))
+    recorded = _parsed(record)
+    toolbox = toolbox_of(call)
+    current = map_of(toolbox, recorded.fsid)
+    deployments = _deployments(call)
+    if current.having(recorded.osds):
+        return purge.purges(call, toolbox, current, recorded, deployments)
+    return list(purge.leftovers(call, toolbox, current, recorded, deployments))
 
 
 def await_return(call: Call, record: Record) -> None:
     """An OSD that somebody has purged is no longer waited for."""
-    recorded, toolbox = _parsed(record), toolbox_of(call)
+    recorded = _parsed(record)
+    toolbox = toolbox_of(call)
     osds = map_of(toolbox, recorded.fsid).having(recorded.osds)
-    if missing := [
-        each for each in osds if not (each.up and toolbox.run("tell", str(each), "version", partial=True).strip())
-    ]:
+    missing = [osd for osd in osds if not _is_back(toolbox, osd)]
+    if missing:
         raise successor.not_returned(_successor(call), missing, call.values["node"])
 
 
+def _is_back(toolbox: Toolbox, osd: Osd) -> bool:
+    if not osd.up:
+        return False
+    # The map can show a dead OSD as up for minutes, so the OSD itself must answer.
+    return bool(toolbox.run("tell", str(osd), "version", partial=True).strip())
+
+
 def capacity(call: Call, record: Record) -> list[Capacity]:
-    recorded, new = _parsed(record), _successor(call)
-    found = successor.capacity(new, map_of(toolbox_of(call), recorded.fsid), recorded)
-    is_unexplained = len(new.own) < found.wanted and found.found < found.wanted  # a Deployment has its own remedies
-    return [replace(found, evidence=operator.preparation(call)) if is_unexplained else found]
+    recorded = _parsed(record)
+    new_node = _successor(call)
+    osds = successor.capacity(new_node, map_of(toolbox_of(call), recorded.fsid), recorded)
+    # The prepare job explains only a missing Deployment. One that exists has its own remedies.
+    if osds.found < osds.wanted and len(new_node.local_deployments) < osds.wanted:
+        return [replace(osds, evidence=operator.preparation(call))]
+    return [osds]
 
 
 def prompt(call: Call, record: Record) -> list[Action]:
-    recorded, toolbox = _parsed(record), toolbox_of(call)
+    recorded = _parsed(record)
+    toolbox = toolbox_of(call)
     if may_return(call.entry, call.values):
         return []  # a kept OSD needs no new reconcile, and a purge is for a person to decide
     keys = purge.stale_keys(toolbox, map_of(toolbox, recorded.fsid), recorded)
@@ -94,22 +112,24 @@ def prompt(call: Call, record: Record) -> list[Action]:
 
 
 def release(call: Call, record: Record | None) -> list[Action]:
-    if call.entry.disks is Disks.WIPED or record == {}:
+    if call.entry.disks is Disks.WIPED or record == {}:  # `prepare` has set no flag
         return []
     toolbox = toolbox_of(call)
     uuids = None if record is None else _parsed(record).osds
     return noout.clearing(toolbox, osd_map(toolbox.read("osd", "dump")), uuids)
 
 
-def _labels(call: Call, node: str) -> dict[str, str]:
-    if (found := node_named(call, node)) is None:
-        call.say(f"Node {node} is gone; assuming that its hostname label was its name")
-        return {HOSTNAME: node}
-    return string_map(found, "labels")
+def _labels(call: Call, name: str) -> dict[str, str]:
+    node = node_named(call, name)
+    if node is None:
+        call.say(f"Node {name} is gone; assuming that its hostname label was its name")
+        return {HOSTNAME: name}
+    return string_map(node, "labels")
 
 
 def _successor(call: Call) -> successor.Successor:
-    namespace, node = call.entry.namespace, call.values.get("successor_node", "")
+    namespace = call.entry.namespace
+    node = call.values.get("successor_node", "")
     return successor.Successor(
         namespace=namespace,
         node=node,

@@ -27,8 +27,8 @@ class Successor:
     """Whether the step has deleted the recorded Deployments. Otherwise their device paths may be stale."""
 
     @property
-    def own(self) -> list[OsdDeployment]:
-        return [each for each in self.deployments if each.is_on(self.labels)]
+    def local_deployments(self) -> list[OsdDeployment]:
+        return [deployment for deployment in self.deployments if deployment.is_on(self.labels)]
 
     def kubectl(self, arguments: str) -> str:
         return f"kubectl -n {self.namespace} {arguments}"
@@ -36,17 +36,21 @@ class Successor:
 
 def capacity(successor: Successor, current: OsdMap, recorded: Recorded) -> Capacity:
     """Count the new OSDs that take data on the successor, and the recorded ones that are back."""
-    new = current.having({each.uuid for each in successor.own}.difference(recorded.osds))
-    running = [each for each in (*current.having(recorded.osds), *(one for one in new if one.has_data)) if each.up]
-    causes = tuple(_causes(successor, current, recorded, {each.uuid for each in running}))
+    local_uuids = {deployment.uuid for deployment in successor.local_deployments}
+    new_uuids = local_uuids.difference(recorded.osds)
+    running = [osd for osd in current.having(recorded.osds) if osd.up]
+    running += [osd for osd in current.having(new_uuids) if osd.up and osd.has_data]
+    causes = tuple(_causes(successor, current, recorded, {osd.uuid for osd in running}))
     return Capacity(f"OSDs running on Node {successor.node}", len(running), len(recorded.osds), causes)
 
 
 def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: set[str]) -> Iterator[Remedy]:
-    idle = [each for each in successor.own if each.uuid not in running]
-    purged = [each for each in idle if each.uuid in recorded.osds and not current.having([each.uuid])]
-    yield from _listing(successor)
-    names = " ".join(each.name for each in purged)
+    """Yield what to do about each likely cause of a missing OSD, the likeliest first."""
+    idle = [deployment for deployment in successor.local_deployments if deployment.uuid not in running]
+    purged_uuids = set(recorded.osds) - {osd.uuid for osd in current.osds}
+    purged = [deployment for deployment in idle if deployment.uuid in purged_uuids]
+    yield from _if_unlisted(successor)
+    names = _names(purged)
     delete = successor.kubectl(f"delete deployment {names}")
     skipped = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({WIPING})"
     if purged and successor.discarded:
@@ -57,12 +61,12 @@ def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: 
         yield Remedy(f"{wipe}, and delete its Deployment", delete)
     elif purged:
         yield safe("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
-        yield inspection(skipped, _preparation(successor))
+        yield inspection(skipped, _prepare_log_command(successor))
     elif idle:
-        describe = successor.kubectl(f"describe deployment {' '.join(each.name for each in idle)}")
+        describe = successor.kubectl(f"describe deployment {_names(idle)}")
         yield inspection("find out why a new OSD is not up and in", describe)
     else:
-        yield inspection(skipped, _preparation(successor))
+        yield inspection(skipped, _prepare_log_command(successor))
     describe = f"kubectl describe node {successor.node}"
     yield inspection("see whether the Node's labels and taints fit the CephCluster's placement", describe)
     yield _restart(successor)
@@ -70,49 +74,63 @@ def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: 
 
 def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) -> Refused:
     """Return why kept OSDs are not back. Purging is offered only if nothing known keeps them from their disks."""
-    cause, uuids = f"{named(missing)} of Node {old_node} has not returned", {each.uuid for each in missing}
-    theirs = [each for each in successor.deployments if each.uuid in uuids]
-    if successor.node and (pinned := [each for each in theirs if each not in successor.own]):
+    cause = f"{named(missing)} of Node {old_node} has not returned"
+    uuids = {osd.uuid for osd in missing}
+    deployments = [deployment for deployment in successor.deployments if deployment.uuid in uuids]
+    pinned_elsewhere = [deployment for deployment in deployments if not deployment.is_on(successor.labels)]
+    if successor.node and pinned_elsewhere:  # after a scale-down, there is no Node to move them to
         cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node}"
-        return Refused(cause, remedies=[_moving(successor, pinned)])
-    if not theirs and (listing := list(_listing(successor))):
-        return Refused(f"{cause}, and has no Deployment", remedies=listing)
-    numbers = ",".join(str(each.number) for each in missing)
-    pods = successor.kubectl(f"describe pods -l '{OSDS},osd in ({numbers})'")
-    remedies = [inspection("find out why it does not start", pods)]
-    if not theirs:
-        remedies = [inspection("see whether Rook finds its disk", _preparation(successor)), _restart(successor)]
+        return Refused(cause, remedies=[_moving(successor, pinned_elsewhere)])
+    add_node = list(_if_unlisted(successor))
+    if not deployments and add_node:
+        return Refused(f"{cause}, and has no Deployment", remedies=add_node)
+
+    numbers = ",".join(str(osd.number) for osd in missing)
+    if deployments:
+        pods = successor.kubectl(f"describe pods -l '{OSDS},osd in ({numbers})'")
+        remedies = [inspection("find out why it does not start", pods)]
+    else:
+        remedies = [inspection("see whether Rook finds its disk", _prepare_log_command(successor)), _restart(successor)]
     purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
-    still = f"`ceph osd dump` still shows it with {_uuids(missing)}, and every placement group is active"
-    lost = f"only if its disk is certainly lost, {still}, purge {named(missing)}"
-    return Refused(cause, remedies=[*remedies, Remedy(lost, purge)])
+    conditions = f"`ceph osd dump` still shows it with {_uuids(missing)}, and every placement group is active"
+    remedies.append(Remedy(f"only if its disk is certainly lost, {conditions}, purge {named(missing)}", purge))
+    return Refused(cause, remedies=remedies)
 
 
 def _moving(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
     """Rook neither re-pins a Deployment, nor creates one for an OSD whose number has one."""
-    delete = successor.kubectl(f"delete deployment {' '.join(each.name for each in pinned)}")
-    steps = [step for each in _listing(successor) for step in each.steps]
+    steps: list[Step] = []
+    for remedy in _if_unlisted(successor):
+        steps += remedy.steps
+    delete = successor.kubectl(f"delete deployment {_names(pinned)}")
     steps += [Step("delete the Deployment, which keeps the data, so that Rook finds the disk on the new Node", delete)]
-    hosts = sorted({each.host for each in pinned})
-    remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {one}") for one in hosts)
+    hosts = sorted({deployment.host for deployment in pinned})
+    remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {host}") for host in hosts)
     return safe("once the OSD is up, remove the empty CRUSH host", remove, *steps)
 
 
-def _listing(successor: Successor) -> Iterator[Remedy]:
+def _if_unlisted(successor: Successor) -> Iterator[Remedy]:
+    """Yield the remedy if the CephCluster chooses its Nodes by name, and omits the successor."""
+    if not successor.node or successor.listed is None:
+        return
     hostname = successor.labels.get(HOSTNAME, successor.node)
-    if successor.node and successor.listed is not None and successor.listed.isdisjoint({hostname, successor.node}):
+    if successor.listed.isdisjoint({hostname, successor.node}):
         text = f"add {hostname} to the CephCluster's spec.storage.nodes, which does not list it"
         yield safe(text, successor.kubectl(f"edit {CEPH_CLUSTERS}"))
 
 
-def _preparation(successor: Successor) -> str:
+def _prepare_log_command(successor: Successor) -> str:
     """The reason for skipping a disk can be anywhere in a long log. Other Nodes skip the disks of their OSDs."""
     pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node}"
     return f"{successor.kubectl(pods)} | xargs -rn1 {successor.kubectl('logs')} | grep -e skipping -e fail"
 
 
 def _uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
-    return f"a UUID that begins with {' or '.join(each.uuid[:8] for each in osds)}"
+    return f"a UUID that begins with {' or '.join(osd.uuid[:8] for osd in osds)}"
+
+
+def _names(deployments: Sequence[OsdDeployment]) -> str:
+    return " ".join(deployment.name for deployment in deployments)
 
 
 def _restart(successor: Successor) -> Remedy:

@@ -24,6 +24,7 @@ LIFETIME = 60
 BOUNDED = 'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
 """A shell script whose arguments are a deadline, in seconds since 1970, and a command."""
 _LATE = (124, 137)
+"""The exit codes of `BOUNDED` if the command would have started after its deadline, and if it was killed at it."""
 
 Run = Callable[[Sequence[str], float], Finished]
 """Runs a command in the toolbox, and waits for up to that many seconds."""
@@ -35,7 +36,8 @@ class Toolbox:
         clock = run(("date", "+%s"), COMMAND_SECONDS)
         if clock.code or not clock.output.strip().isdecimal():
             raise Refused(f"the toolbox in {namespace} cannot run date: {printable(clock.errors, 200)}")
-        self._opened_there, self._opened = int(clock.output), monotonic()
+        self._opened_on_pod_clock = int(clock.output)
+        self._opened = monotonic()
 
     def read(self, *words: str) -> Any:
         """Return a command's JSON."""
@@ -49,36 +51,40 @@ class Toolbox:
 
         It ends at the latest `within` seconds after the Toolbox was opened.
         """
-        deadline = self._opened_there + min(int(self._monotonic() - self._opened) + COMMAND_SECONDS, within)
-        done = self._run(
-            ("sh", "-c", BOUNDED, "sh", str(deadline), "ceph", "--format=json", *words), COMMAND_SECONDS + 5
-        )
-        what, look = f"`ceph {' '.join(words)}` in {self.namespace}", f"Next: run {self.by_hand('health detail')}"
-        if done.code in _LATE:
-            raise Refused(f"{what} did not finish in time: the toolbox is slow, or a daemon does not answer. {look}")
-        if done.code and not partial:
-            raise Refused(f"{what} ended with {done.code}: {printable(done.errors.strip(), 300)}. {look}")
-        return done.output
+        elapsed = int(self._monotonic() - self._opened)
+        deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_SECONDS, within)
+        command = ("sh", "-c", BOUNDED, "sh", str(deadline), "ceph", "--format=json", *words)
+        result = self._run(command, COMMAND_SECONDS + 5)
+        subject = f"`ceph {' '.join(words)}` in {self.namespace}"
+        hint = f"Next: run {self.by_hand('health detail')}"
+        if result.code in _LATE:
+            raise Refused(f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer. {hint}")
+        if result.code and not partial:
+            raise Refused(f"{subject} ended with {result.code}: {printable(result.errors.strip(), 300)}. {hint}")
+        return result.output
 
     def by_hand(self, command: str) -> str:
         return f"`{ceph_command(self.namespace, command)}`"
 
 
 def toolbox_of(call: Call) -> Toolbox:
-    container, endpoint = require_toolbox(call), call.changer().connection.endpoint
+    container = require_toolbox(call)
+    endpoint = call.changer().connection.endpoint
     return Toolbox(call.entry.namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
 
 
 def require_toolbox(call: Call) -> Container:
     """Return a Ready toolbox, or raise Refused. It needs only the read-only account."""
     namespace = call.entry.namespace
-    container = next(filter(None, call.reader.list(POD, namespace, TOOLBOX, _ready_container)), None)
-    if container is None:
-        _, cause, remedies = missing_toolbox(namespace)
-        raise Refused(cause, remedies=remedies)
-    return container
+    for container in call.reader.list(POD, namespace, TOOLBOX, _ready_container):
+        if container is not None:
+            return container
+    _, cause, remedies = missing_toolbox(namespace)
+    raise Refused(cause, remedies=remedies)
 
 
 def _ready_container(pod: Object) -> Container | None:
-    head = pod["metadata"]
-    return Container(head["namespace"], head["name"], pod["spec"]["containers"][0]["name"]) if is_ready(pod) else None
+    metadata = pod["metadata"]
+    if not is_ready(pod):
+        return None
+    return Container(metadata["namespace"], metadata["name"], pod["spec"]["containers"][0]["name"])

@@ -31,9 +31,9 @@ from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
 from guards.storage.pod import Pod
 from guards.storage.profile import profile_of
+from guards.storage.retry import PAUSE
 from guards.storage.rook.objects import CEPH_CLUSTER, DEPLOYMENT, OSDS, OsdDeployment, osd_deployment
 from guards.storage.rook.toolbox import Toolbox, toolbox_of
-from guards.storage.sequence import PAUSE
 from guards.storage.steps import Call
 from guards.storage.volumes import NODE, POD
 from tests.guards.storage.rook import samples

@@ -1,0 +1,109 @@
+"""What the preconditions learn about CloudNativePG: last copies, blocked drains and missing instances. No I/O."""
+
+from collections.abc import Collection, Iterator
+
+from guards.shared.remedies import Remedy, Risk, inspection, safe
+from guards.storage.cloudnativepg.model import Cluster, Instance, State
+from guards.storage.cloudnativepg.profile import HIBERNATION
+from guards.storage.cloudnativepg.rules import instances_on
+from guards.storage.copies import LastCopy, Shortage
+from guards.storage.volumes import LocalVolume
+
+SHARED_NODE = "docs/storage.md#several-instances-on-one-node"
+
+
+def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+    """Yield a claim of each instance whose Cluster could not go on without that instance's Node."""
+    for node in sorted({volume.node for volume in volumes}):
+        lost = [recorded.instance for recorded in instances_on(node, state, volumes)]
+        for instance in lost:
+            # The claim of PGDATA has the instance's name, and the others add a suffix to it.
+            claim = min(state.claims_of(instance), key=lambda claim: claim.name)
+            cluster = state.cluster_of(claim)
+            if cluster is None:
+                continue
+            if objection := _why_last(state, cluster, lost):
+                cause, fix = objection
+                text = f"claim {claim} on Node {node} may be the last copy of PostgreSQL Cluster {cluster}, {cause}"
+                yield LastCopy(node, str(claim), text, (fix,))
+
+
+def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tuple[str, Remedy] | None:
+    """Return the cause and the remedy if the Cluster cannot spare these instances."""
+    if cluster.hibernated:  # nothing runs, so no other instance can show that it has the data
+        resume = f"{cluster.kubectl('annotate')} --overwrite {HIBERNATION}=off"
+        return "which is hibernated", safe(f"resume {cluster}", resume)
+    survivors = state.instances_of(cluster).difference(lost)
+    if not survivors:
+        return "which has no instance elsewhere", _add_instance(cluster)
+    wait = inspection(f"wait for {cluster}, or find the cause", cluster.kubectl("describe"))
+    if cluster.is_changing_primary or not state.serves(cluster.primary_instance):
+        return "which has no Ready primary", wait
+    if not any(state.serves(instance) for instance in survivors):
+        return "which has no Ready instance elsewhere", wait
+    return None
+
+
+def _add_instance(cluster: Cluster) -> Remedy:
+    return safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=cluster.instances + 1))
+
+
+def blocked_drains(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
+    """Yield each Node whose drain a Cluster's PodDisruptionBudgets would block for ever."""
+    local_claims = {local.volume.claim_uid for local in volumes}
+    pinned = {claim.instance for claim in state.claims if claim.uid in local_claims}
+    for cluster in state.clusters:
+        for node, evicted in sorted(_evictions_by_node(state, cluster).items()):
+            if objection := _why_blocked(cluster, evicted, evicted & pinned):
+                cause, remedies = objection
+                text = f"PostgreSQL Cluster {cluster} has {cause}, so its budget blocks the drain of Node {node}"
+                yield LastCopy(node, str(cluster), text, remedies, "storage-setup", only_blocks_drain=True)
+
+
+def _evictions_by_node(state: State, cluster: Cluster) -> dict[str, set[Instance]]:
+    """Return the Cluster's instances that each Node's drain can evict only with the consent of a budget."""
+    evictions: dict[str, set[Instance]] = {}
+    for pod in state.pods.values():
+        if pod.part.owner == cluster.uid and pod.node and pod.needs_budget:
+            evictions.setdefault(pod.node, set()).add(pod.part.instance)
+    return evictions
+
+
+def _why_blocked(
+    cluster: Cluster, evicted: Collection[Instance], pinned: Collection[Instance]
+) -> tuple[str, tuple[Remedy, ...]] | None:
+    """Return the cause and the remedies if one drain cannot evict all these instances.
+
+    Those that are `pinned` to the Node's disks stay Pending after their eviction.
+    """
+    outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
+    if cluster.guards_primary and cluster.instances == 1 and cluster.primary_instance in evicted:
+        return "one instance", (_add_instance(cluster), outage)
+    pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
+    move = inspection(f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE})", pods)
+    if cluster.guards_primary and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
+        return "all its instances on one Node's disks", (move, outage)
+    if cluster.guards_replicas and len(evicted) > 1 and pinned:  # a switchover only turns the primary into a replica
+        window = cluster.patch(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
+        text = f"let several replicas of {cluster} be down until the rollout ends, which can block synchronous commits"
+        return "several instances on one Node's disks", (move, Remedy(text, window, Risk.SAFEGUARDS))
+    return None
+
+
+def shortages(state: State) -> Iterator[Shortage]:
+    """Yield the Clusters that lack an instance."""
+    for cluster in state.clusters:
+        if cluster.hibernated:  # its instances are stopped on purpose
+            continue
+        instances = sorted(state.instances_of(cluster))
+        down = [instance.name for instance in instances if not state.serves(instance)]
+        alive = len(instances) - len(down)
+        if alive < cluster.instances:
+            cause = f"not Ready: {', '.join(down)}" if down else "the operator has not created the rest"
+            text = f"PostgreSQL Cluster {cluster} has {alive} of {cluster.instances} instances ({cause})"
+            yield Shortage(text, inspection(f"see what {cluster} waits for", cluster.kubectl("describe")))
+
+
+def lifted_budgets(state: State) -> frozenset[str]:
+    """Return the PodDisruptionBudgets of the primaries that the operator switches over when their Node is drained."""
+    return frozenset(f"{cluster}-primary" for cluster in state.clusters if cluster.instances > 1)

@@ -1,0 +1,71 @@
+"""What the preconditions learn about Ceph: the Nodes that it cannot spare, and the copies that it lacks. No I/O."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from guards.kube.ports import Object
+from guards.shared.remedies import inspection, safe
+from guards.storage.copies import LastCopy, Shortage
+from guards.storage.rook import setup
+from guards.storage.rook.objects import (
+    Daemon,
+    Health,
+    ceph_command,
+)
+
+
+def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployments: int) -> Iterator[LastCopy]:
+    """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
+
+    A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
+    """
+    total = max(len(monitors), deployments)
+    for node in sorted({monitor.node for monitor in monitors}):
+        survivors = sum(monitor.ready for monitor in monitors if monitor.node != node)
+        if 2 * survivors <= total:
+            text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
+            fix = safe("wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
+            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, (fix,))
+
+
+def lost_pools(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
+    """Yield the Nodes that may hold more of an object than one of the owner's pools can lose."""
+    name = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}"
+    spec = owner["spec"]
+    # The spec of a CephBlockPool is a pool. The other kinds have theirs in these fields.
+    pools = (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
+    for node, count in sorted(osds_per_node.items()):
+        for pool in pools:
+            if cause := _weakness(pool, count):
+                text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
+                yield LastCopy(node, name, text, (safe(f"give the pool of {name} size 3 and failureDomain host"),))
+                break
+
+
+def _weakness(pool: Object, osds_on_node: int) -> str:
+    coded = pool.get("erasureCoded", {})
+    if size := pool.get("replicated", {}).get("size"):
+        spare = size - 1
+    elif coded.get("dataChunks"):
+        spare = coded.get("codingChunks", 0)
+    else:
+        return ""  # no pool is defined here
+    if not spare:
+        return "has a pool without redundancy"
+    if pool.get("failureDomain") == "osd" and osds_on_node > spare:  # each of them may have a copy of one object
+        return "has a pool with failureDomain osd"
+    return ""
+
+
+def of_obstacle(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[LastCopy]:
+    """Yield a hold for each Node that has one of these OSDs."""
+    name, cause, remedies = obstacle
+    for node in sorted({osd.node for osd in osds}):
+        yield LastCopy(node, f"{namespace}/{name}", cause, remedies, "storage-setup")
+
+
+def shortages(namespace: str, state: Health) -> Iterator[Shortage]:
+    """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
+    look = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
+    for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
+        if code in state.codes:
+            yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", look)
