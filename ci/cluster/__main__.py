@@ -84,6 +84,14 @@ def run_verb(arguments: argparse.Namespace) -> int:
             return environment()
         case _ if KIND.exists():
             return on_kind(arguments)
+        case _:
+            return on_processes(arguments)
+    return 0
+
+
+def on_processes(arguments: argparse.Namespace) -> int:
+    """Run the subcommand against the test cluster that consists of local processes, and return its exit code."""
+    match arguments.verb:
         case "down":
             lifecycle.down(purge=arguments.purge)
         case "status":

@@ -178,38 +178,70 @@ class _Machines:
             yield from (Waiting(at, name, reason.strip()) for name, reason in _REASON.findall(line))
 
     def _count(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
-        scope, deleting, down = counts["scope"], _names(counts["deleting"]), _names(counts["down"])
+        """Yield the changes of state that a line of counts implies."""
+        scope = counts["scope"]
+        resumed = scope not in self.available  # it is the scope's first line, or the first after a gap
         before = dict(self.states.setdefault(scope, {}))
-        after = dict.fromkeys(deleting, State.DELETING)
-        if not (_MORE.search(counts["deleting"]) or _MORE.search(counts["down"])):
-            unnamed = {name: state for name, state in before.items() if name not in (*deleting, *down)}
-            gone = (State.DELETING, State.ABSENT)
-            after = {name: State.ABSENT if state in gone else State.READY for name, state in unnamed.items()} | after
-        known = {name: before[name] for name in down if name in before and name not in after}
-        after |= {name: State.DOWN if state is State.READY else state for name, state in known.items()}
-        resumed, available = scope not in self.available, int(counts["available"])
-        gained = sum(
-            (state is State.READY) - (before.get(name, State.READY) is State.READY) for name, state in after.items()
-        )
-        failed = 0 if resumed else self.available[scope] + gained - available
-        for name in (name for name in down if name not in after):
-            new = name in self.provisioned or (
-                failed <= 0 and name not in self.old and (scope in self.rolled or not resumed)
-            )
-            after[name] = State.STARTING if new else State.DOWN
-            failed -= not new
-        self.available[scope], self.replicas[scope] = available, int(counts["replicas"])
+        after = _certain_states(before, counts)
+        after |= self._inferred_states(before, after, counts, resumed=resumed)
+        self.available[scope] = int(counts["available"])
+        self.replicas[scope] = int(counts["replicas"])
+
+        listed = {*_names(counts["deleting"]), *_names(counts["down"])}
         for name, state in after.items():
             if resumed and state is State.ABSENT:  # its replica may have been refilled during the gap
                 self.states[scope][name] = state
-            elif state is not before.get(name) or (resumed and name in (*deleting, *down)):
+            elif state is not before.get(name) or (resumed and name in listed):
                 yield self._change(at, scope, name, state)
+
+    def _inferred_states(
+        self, before: dict[str, State], certain: dict[str, State], counts: re.Match[str], *, resumed: bool
+    ) -> dict[str, State]:
+        """Decide for each machine that first appears as not Ready whether it is starting or has failed."""
+        scope = counts["scope"]
+        unexplained_losses = 0
+        if not resumed:
+            ready_before = sum(before.get(name, State.READY) is State.READY for name in certain)
+            ready_after = sum(state is State.READY for state in certain.values())
+            unexplained_losses = self.available[scope] + ready_after - ready_before - int(counts["available"])
+        # Without an earlier count to compare with, only a deletion in this scope suggests a new machine.
+        may_be_new = not resumed or scope in self.rolled
+
+        inferred = {}
+        for name in dict.fromkeys(_names(counts["down"])):
+            if name in certain:
+                continue
+            looks_new = may_be_new and unexplained_losses <= 0 and name not in self.old
+            if name in self.provisioned or looks_new:
+                inferred[name] = State.STARTING
+            else:
+                inferred[name] = State.DOWN
+                unexplained_losses -= 1
+        return inferred
 
     def _change(self, at: datetime, scope: str, name: str, state: State) -> MachineChanged:
         if (self.states[scope].get(name), state) == (State.STARTING, State.READY):
             self.replaced.setdefault(scope, set()).add(name)
         self.states[scope][name] = state
         return MachineChanged(at, name, state, scope)
+
+
+def _certain_states(before: dict[str, State], counts: re.Match[str]) -> dict[str, State]:
+    """Return the states of the machines that are deleting, or that an earlier line has named."""
+    deleting = _names(counts["deleting"])
+    down = _names(counts["down"])
+    states = {}
+    is_truncated = _MORE.search(counts["deleting"]) or _MORE.search(counts["down"])
+    if not is_truncated:  # only then is a machine that the line omits either gone or Ready
+        for name, state in before.items():
+            if name not in (*deleting, *down):
+                states[name] = State.ABSENT if state in (State.DELETING, State.ABSENT) else State.READY
+    for name in deleting:
+        states[name] = State.DELETING
+    for name in down:
+        if name in before and name not in deleting:
+            states[name] = State.DOWN if before[name] is State.READY else before[name]
+    return states
 
 
 def _names(listed: str) -> list[str]:

@@ -11,6 +11,7 @@ from guards.judge.kubeadm import needs_binding
 from guards.judge.rules import OF_THE_GATE, RULES, judge
 from guards.judge.successor import NOWHERE, Means, Part, Successor
 from guards.kube.access import CLUSTER, SIDERO
+from guards.kube.capi.references import Reference
 from guards.kube.capi.templates import machine_template
 from guards.kube.errors import Forbidden, KubeError, NotServed, Unauthenticated, WentBack
 from guards.kube.fields import mapping
@@ -64,55 +65,91 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
 
     An infrastructure template, KubeadmConfigTemplate or ServerClass that the caller may not read is left out.
     """
-    own = Part(pool.kind, pool.name, written(mapping(context.object_of(pool), "spec"), NOWHERE))
-    if pool.scope is Scope.CONTROL_PLANE:
-        kind, owner = context.adapter_of(pool).bootstrap.name, (pool.kind, pool.name)
-    else:
-        named = machine_template(context.object_of(pool)).bootstrap
-        kind, owner = named.kind.removesuffix("Template"), (named.kind, named.name)
-    config = context.bootstrap_of(pool) if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE else None
-    if kind == "KubeadmConfig" and config is None:
-        with suppress(_Unread):  # under a Talos control plane, a run has no right to these templates
-            config = _readable(lambda: context.bootstrap_of(pool))
-    bootstrap = config and Part(*owner, written(config[1], NOWHERE))
-    named, infrastructure, server_class = context.infrastructure_of(pool), None, None
-    enabled = parse_probes(context.parameters.preconditions)
-    has_rights = bool(means.talosctl) or Probe.HOSTS in enabled  # `plan` has talosctl, and the user's rights
-    servers = None
-    with suppress(_Unread):
-        infrastructure = _part(named.kind, named.name, _readable(lambda: context.template(named)), *_TEMPLATE)
-        name = infrastructure.spec.text("serverClassRef", "name") if infrastructure else ""
-        is_pinned = bool(infrastructure and infrastructure.spec.at("serverRef"))  # then Sidero ignores the class
-        if infrastructure and (name or is_pinned) and has_rights and kind == "TalosConfig":
-            servers = talos_inputs.servers(context, pool, infrastructure)
-        if (
-            name and not is_pinned and (has_rights or means.look_up or Probe.IMAGES in enabled)
-        ):  # only some probes come with that right
-            classes = _readable(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
-            server_class = _part("ServerClass", name, classes.get(name), "spec")
-    boots = bool(servers or server_class) and Probe.IMAGES in enabled
-    oldest = min(filter(None, (each.version for each in context.snapshot.machines_in(pool))), key=numbers, default="")
-    needs_provider = (
-        pool.scope is Scope.CONTROL_PLANE and kind == "KubeadmConfig" and needs_binding(oldest, pool.version)
+    is_control_plane = pool.scope is Scope.CONTROL_PLANE
+    pool_part = Part(pool.kind, pool.name, written(mapping(context.object_of(pool), "spec"), NOWHERE))
+    bootstrap_kind, bootstrap = _bootstrap(context, pool)
+    is_talos = bootstrap_kind == "TalosConfig"
+
+    reference = context.infrastructure_of(pool)
+    probes = parse_probes(context.parameters.preconditions)
+    # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
+    may_read_servers = bool(means.talosctl) or Probe.HOSTS in probes
+    may_read_classes = may_read_servers or bool(means.look_up) or Probe.IMAGES in probes
+    infrastructure = _infrastructure(context, reference)
+    servers, server_class = _sidero_hosts(
+        context, pool, infrastructure, with_servers=may_read_servers and is_talos, with_class=may_read_classes
     )
+
+    versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
+    oldest = min(versions, key=numbers, default="")
+    needs_environments = bool(servers or server_class) and Probe.IMAGES in probes
+    needs_provider = is_control_plane and bootstrap_kind == "KubeadmConfig" and needs_binding(oldest, pool.version)
+    runs_talosctl = bool(means.talosctl) and is_talos
     return Successor(
-        own,
-        pool.scope is Scope.CONTROL_PLANE,
+        pool_part,
+        is_control_plane,
         Node(pool.version, NOWHERE),
-        kind,
+        bootstrap_kind,
         bootstrap,
-        named.kind,
+        reference.kind,
         infrastructure,
         server_class,
         servers,
-        environments=context.once(talos_inputs.environments) if boots else {},
-        network=_network(context) if means.talosctl and kind == "TalosConfig" else None,
-        provider_talos=context.once(talos_inputs.provider_talos) if means.talosctl and kind == "TalosConfig" else None,
+        environments=context.once(talos_inputs.environments) if needs_environments else {},
+        network=_network(context) if runs_talosctl else None,
+        provider_talos=context.once(talos_inputs.provider_talos) if runs_talosctl else None,
         provider=context.parameters.control_plane_provider,
         kubeadm_provider=context.once(kubeadm_provider) if needs_provider else "",
-        before=Successor(own, pool.scope is Scope.CONTROL_PLANE, Node(oldest, NOWHERE)),
+        before=Successor(pool_part, is_control_plane, Node(oldest, NOWHERE)),
         means=means,
     )
+
+
+def _bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
+    """Return the kind of the pool's bootstrap configuration, and that configuration if it was read."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        kind = context.adapter_of(pool).bootstrap.name
+        owner = (pool.kind, pool.name)
+    else:
+        template = machine_template(context.object_of(pool)).bootstrap
+        kind = template.kind.removesuffix("Template")
+        owner = (template.kind, template.name)
+    config = None
+    if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE:
+        config = context.bootstrap_of(pool)
+    if kind == "KubeadmConfig" and config is None:
+        with suppress(_Unread):  # under a Talos control plane, a run may not read these templates
+            config = _readable(lambda: context.bootstrap_of(pool))
+    if config is None:
+        return kind, None
+    _, spec = config
+    return kind, Part(*owner, written(spec, NOWHERE))
+
+
+def _infrastructure(context: Context, reference: Reference) -> Part | None:
+    try:
+        template = _readable(lambda: context.template(reference))
+    except _Unread:
+        return None
+    return _part(reference.kind, reference.name, template, *_TEMPLATE)
+
+
+def _sidero_hosts(
+    context: Context, pool: Pool, template: Part | None, *, with_servers: bool, with_class: bool
+) -> tuple[tuple[Part, ...] | None, Part | None]:
+    """Return the Servers and the ServerClass that an infrastructure template selects. Each is None if not read."""
+    if template is None:
+        return None, None
+    class_name = template.spec.text("serverClassRef", "name")
+    is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
+    servers = server_class = None
+    if with_servers and (class_name or is_pinned):
+        servers = talos_inputs.servers(context, pool, template)
+    if with_class and class_name and not is_pinned:
+        with suppress(_Unread):
+            classes = _readable(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
+            server_class = _part("ServerClass", class_name, classes.get(class_name), "spec")
+    return servers, server_class
 
 
 class _Unread(Exception):

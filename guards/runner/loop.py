@@ -153,14 +153,12 @@ def supervise(
 
     `first` is the step's initial snapshot.
     """
-    memory, snapshot, scope = session.begin(first), first, session.step
+    memory = session.begin(first)
+    snapshot = first
+    scope = session.step
     announced: set[str] = set()
     recorded: dict[str, Observed] | None = None
-    gatekeeper = host_keeper = None
-    if isinstance(session, LeaseSession) and session.parameters.enforce:
-        gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
-        talos = poller.prober.tools.hosts if poller.prober else None
-        host_keeper = HostKeeper(poller.observer.cluster, poller.clock, poller.journal, session, talos)
+    gatekeeper, host_keeper = _keepers(poller, session)
     while True:
         poll = advance(session.caught_up(memory), snapshot, poller.observer.parameters)
         if poll.memory.progress != memory.progress:
@@ -168,37 +166,62 @@ def supervise(
         if gatekeeper is not None:
             poll = gatekeeper.with_workflow(poll)
             if poller.prober and needs_current_preconditions(poll, scope):
-                memory, snapshot = poll.memory, poller.poll(whole=True)
+                memory = poll.memory
+                snapshot = poller.poll(whole=True)
                 continue
             poll = with_rounds(poll, scope)
         if host_keeper is not None:
             poll = host_keeper.before_decision(poll)
         poll = with_waits(poll, scope)
-        before, recorded = recorded, observe(poll)
+        before = recorded
+        recorded = observe(poll)
         poller.journal.record(changes(poll.now, before, recorded), poll.memory.replaced, poll.memory.updated_machines)
         verdict = decide(poll, scope)
-        if gatekeeper is not None:
-            verdict = gatekeeper.after_poll(poll, verdict)
-        if host_keeper is not None:
-            poll, verdict = host_keeper.after_decision(poll, verdict)
-        if remediator is not None:
-            poll, verdict = remediator.after_poll(poll, verdict)
-        if gatekeeper is not None and verdict.exit is not None:
-            verdict = gatekeeper.finish(poll, verdict)
+        poll, verdict = _after_decision(poll, verdict, gatekeeper, host_keeper, remediator)
         ending = without_rounds(poll, verdict.sentence) if verdict.exit is not None else None
         session.renew_and_store(ending or poll)  # persist this poll's state before acting on its verdict
         poller.journal.say(poll.now, *log_lines.lines(verdict))
         poller.journal.progress(*log_lines.weighted_progress(poll))
         if ending is not None:
             return end_step(verdict, session, ending, notifier)
-        for message in (each for each in waiting(poll, verdict, scope) if each.id not in announced):
-            announce_wait(poller.observer.cluster, poller.clock, poll, message)
-            announced.add(message.id)
+        for message in waiting(poll, verdict, scope):
+            if message.id not in announced:
+                announce_wait(poller.observer.cluster, poller.clock, poll, message)
+                announced.add(message.id)
         if notifier is not None:
             poll = notifier.after_poll(poll, verdict)
         rest(poller, session, poll, verdict.poll_within)
         also = gatekeeper.renewal.to_relist() if gatekeeper else frozenset()
-        memory, snapshot = poll.memory, poller.poll(whole=verdict.relist, also=also)
+        memory = poll.memory
+        snapshot = poller.poll(whole=verdict.relist, also=also)
+
+
+def _keepers(poller: Poller, session: Session) -> tuple[Gatekeeper | None, HostKeeper | None]:
+    """Return what manages the permits and the hosts. Only a run that holds the Lease in enforce mode has them."""
+    if not isinstance(session, LeaseSession) or not session.parameters.enforce:
+        return None, None
+    gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
+    talos = poller.prober.tools.hosts if poller.prober else None
+    return gatekeeper, HostKeeper(poller.observer.cluster, poller.clock, poller.journal, session, talos)
+
+
+def _after_decision(
+    poll: Poll,
+    verdict: Verdict,
+    gatekeeper: Gatekeeper | None,
+    host_keeper: HostKeeper | None,
+    remediator: "Remediator | None",
+) -> tuple[Poll, Verdict]:
+    """Let the keepers and the remediator act, and return the poll and the verdict as they have amended them."""
+    if gatekeeper is not None:
+        verdict = gatekeeper.after_poll(poll, verdict)
+    if host_keeper is not None:
+        poll, verdict = host_keeper.after_decision(poll, verdict)
+    if remediator is not None:
+        poll, verdict = remediator.after_poll(poll, verdict)
+    if gatekeeper is not None and verdict.exit is not None:  # last, because an amended verdict can end the step
+        verdict = gatekeeper.finish(poll, verdict)
+    return poll, verdict
 
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:

@@ -182,32 +182,56 @@ def _control_planes(site: Site, found: Iterable[Object | KubeError]) -> set[tupl
     return lists
 
 
-def _single(site: Site) -> Iterator[tuple[Kind, str, str]]:
-    argo = site.argo.namespace
-    yield from ((NAMESPACE, EVERYWHERE, name) for name in namespaces(site))
-    yield from ((SERVICE_ACCOUNT, rbac.namespace_of(site, account), account) for account in accounts(site))
-    for provider in filter(None, map(site.service_account_of, site.enforced)):
-        namespace, _, name = provider.partition("/")
-        yield SERVICE_ACCOUNT, namespace, name
-    yield from ((LEASE, cluster.namespace, lease_name(cluster.name)) for cluster in site.clusters)
-    yield from ((BINDING, EVERYWHERE, binding_name(cluster.namespace, cluster.name)) for cluster in site.clusters)
-    watched = (cluster for cluster in site.clusters if not site.enforces(cluster))
-    yield from ((BINDING, EVERYWHERE, protection.binding_name(each.namespace, each.name)) for each in watched)
-    for each in (each for namespace in site.namespaces for each in objects.protecting(site, namespace)):
-        yield POLICY if each["kind"] == POLICY.name else BINDING, EVERYWHERE, each["metadata"]["name"]
+def _single(site: Site) -> Iterator[Place]:
+    """Yield the kind, namespace and name of each object that `doctor` reads by its name."""
+    for namespace in namespaces(site):
+        yield NAMESPACE, EVERYWHERE, namespace
+    for account in accounts(site):
+        yield SERVICE_ACCOUNT, rbac.namespace_of(site, account), account
+    for cluster in site.enforced:
+        if provider_account := site.service_account_of(cluster):
+            namespace, _, name = provider_account.partition("/")
+            yield SERVICE_ACCOUNT, namespace, name
+    for cluster in site.clusters:
+        yield LEASE, cluster.namespace, lease_name(cluster.name)
+    yield from _gate_objects(site)
+    yield from _run_objects(site)
+
+
+def _gate_objects(site: Site) -> Iterator[Place]:
+    # A cluster that is no longer in enforce mode may have bindings left over.
+    for cluster in site.clusters:
+        yield BINDING, EVERYWHERE, binding_name(cluster.namespace, cluster.name)
+    for cluster in site.clusters:
+        if not site.enforces(cluster):
+            yield BINDING, EVERYWHERE, protection.binding_name(cluster.namespace, cluster.name)
+    for namespace in site.namespaces:
+        for manifest in objects.protecting(site, namespace):
+            kind = POLICY if manifest["kind"] == POLICY.name else BINDING
+            yield kind, EVERYWHERE, manifest["metadata"]["name"]
     yield from {(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
-    yield from ((ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) for cluster in site.enforced)
-    yield from ((CLUSTER, cluster.namespace, cluster.name) for cluster in filter(site.is_strict, site.clusters))
+    for cluster in site.enforced:
+        yield ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)
+    for cluster in site.clusters:
+        if site.is_strict(cluster):
+            yield CLUSTER, cluster.namespace, cluster.name
+
+
+def _run_objects(site: Site) -> Iterator[Place]:
+    """Yield the templates, triggers and Secrets of runs."""
+    argo = site.argo.namespace
     yield WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE
     yield from {(kind, namespace, name) for kind, namespace, name, _ in references(site)}
     if site.events.enabled:
         yield EVENT_BUS, site.trigger_namespace, site.events.event_bus.name
-        yield from ((kind, site.trigger_namespace, name) for kind, name in trigger_parts(site))
+        for kind, name in trigger_parts(site):
+            yield kind, site.trigger_namespace, name
     if site.backstop:
         yield CRON_WORKFLOW, argo, BACKSTOP
     if site.remediation.enabled or site.hosts.reboot_freed:
         yield SECRET, argo, site.remediation.talos_secret
-    yield from ((SECRET, argo, name) for name in site.notify_secrets)
+    for name in site.notify_secrets:
+        yield SECRET, argo, name
 
 
 def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[tuple[Kind, str, str]]:

@@ -22,28 +22,39 @@ from workflows.live.run import Run
 UNKNOWN = "unknown until a run evaluates it"
 
 
-def with_known_waits(poll: Poll, ledger: LeaseState, run: Run | None) -> Poll:
+def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Poll:
     """Return the poll with `memory.waits` filled in, so that the gate's plan is the one that a run would make."""
     live = run if run and run.live else None
-    own = ledger.progress if live and is_under_way(ledger, live.uid) else None
-    # A run updates its record of an `argo suspend` late, and not at all while it has no pod.
-    stored = [each for each in (own.waits if own else ()) if each.rule != "suspended"]
-    permitted = {each.uid for each in outstanding(poll.snapshot)} if own else set()
+    stored: list[Wait] = []
+    permitted: set[str] = set()
+    if live and is_under_way(lease_state, live.uid) and lease_state.progress:
+        # A run updates its record of an `argo suspend` late, and not at all while it has no pod.
+        stored = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
+        permitted = {permit.uid for permit in outstanding(poll.snapshot)}
     workflow = replace(poll.memory.workflow, approved=live.approved if live else frozenset())
     poll = replace(poll, memory=replace(poll.memory, workflow=workflow, observes=True, waits=()))
-    found: list[Wait] = []
-    for pool in poll.snapshot.pools if poll.snapshot.gate else ():
+
+    asks_for_approval = live is not None and live.suspension is not None and live.suspension.needs_approval
+    known = []
+    for wait in (*_unstored_waits(poll, live, stored, permitted), *stored):
+        if wait.rule == "approval" and not asks_for_approval:  # its command works only once a run asks
+            known.append(replace(wait, remedies=()))
+        else:
+            known.append(wait)
+    return replace(poll, memory=replace(poll.memory, waits=tuple(known)))
+
+
+def _unstored_waits(poll: Poll, live: Run | None, stored: list[Wait], permitted: set[str]) -> Iterator[Wait]:
+    """Yield a suspension in Argo, and the predicted waits of each removal that the run has not decided on."""
+    if not poll.snapshot.gate:
+        return
+    explained = {(wait.pool, wait.before) for wait in stored if _delays(wait)}
+    for pool in poll.snapshot.pools:
         for removal in removals(poll, pool):
             if live and live.suspended_in_argo:
-                found.append(
-                    Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
-                )
-            seen = any((each.pool, each.before) == (pool.reference, removal.key) for each in stored if _delays(each))
-            if not seen and removal.permit.uid not in permitted:
-                found += predicted(poll, pool, removal)
-    asks = live is not None and live.suspension is not None and live.suspension.needs_approval
-    usable = (each if asks or each.rule != "approval" else replace(each, remedies=()) for each in (*found, *stored))
-    return replace(poll, memory=replace(poll.memory, waits=tuple(usable)))
+                yield Wait("suspended", "the Workflow is suspended in Argo", pool=pool.reference, before=removal.key)
+            if (pool.reference, removal.key) not in explained and removal.permit.uid not in permitted:
+                yield from predicted(poll, pool, removal)
 
 
 def _delays(wait: Wait) -> bool:

@@ -10,7 +10,7 @@ from guards.core.verdict import Result
 from guards.kube.argo import suspensions
 from guards.kube.argo.history import replaced, updated
 from guards.kube.argo.mutex import awaited_holder
-from guards.kube.argo.nodes import STEPS, nodes_by_id, nodes_of, read_steps
+from guards.kube.argo.nodes import STEPS, Step, nodes_by_id, nodes_of, read_steps
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.rounds import PHASES, first_failed_hook
 from guards.kube.argo.workflow import is_suspended
@@ -124,27 +124,30 @@ def read_run(workflow: Object) -> Run:
     """Parse a Workflow into a Run. Raises Malformed."""
     phase = text(workflow, "status", "phase") or "Pending"
     steps = read_steps(workflow)
-    busy = [step for step in steps if step.phase in ("Running", "Pending")]
+    # A blocked step that every run needs explains more than a blocked hook.
     essential = [node for node in nodes_of(workflow) if _is_blocked(node) and text(node, "templateName") in ESSENTIAL]
     blocked = essential or list(filter(_is_blocked, nodes_by_id(workflow).values()))
-    given, result = dict(_parameters(workflow)), result_of(workflow)
-    suspension = None if result else suspensions.active(workflow)
-    in_queue = None if result else waiting_since(workflow)
+    parameters = dict(_parameters(workflow))
+    result = result_of(workflow)
+    suspension = in_queue = None
+    if result is None:  # a run that has ended waits for nothing, whatever its nodes still show
+        suspension = suspensions.active(workflow)
+        in_queue = waiting_since(workflow)
     return Run(
         name=required(workflow, "metadata", "name"),
         uid=required(workflow, "metadata", "uid"),
         scope=label(workflow, "capi-rollout/scope") or "",
-        generation=given.get("tcpGeneration", ""),
+        generation=parameters.get("tcpGeneration", ""),
         creator=_creator(workflow),
         created_at=created(workflow),
         began_at=instant(workflow, "status", "startedAt"),
         ended_at=instant(workflow, "status", "finishedAt"),
         phase=phase,
-        step=suspension.step if suspension else busy[-1].name if busy else QUEUE if in_queue else "",
-        waits=_why(blocked[-1]) if blocked else text(workflow, "status", "message") if phase == "Pending" else "",
+        step=_current_step(steps, suspension, in_queue),
+        waits=_blocking_message(workflow, phase, blocked),
         result=result,
         replaced=replaced(workflow) if result else None,
-        parameters=given,
+        parameters=parameters,
         updated=updated(workflow),
         suspension=suspension,
         in_queue=in_queue,
@@ -152,10 +155,36 @@ def read_run(workflow: Object) -> Run:
         shutdown=text(workflow, "spec", "shutdown"),
         cannot_start=bool(essential),
         approved=frozenset() if result else suspensions.approved(workflow),
-        judged_at=max(filter(None, (instant(each.node, key) for each in steps for key in _TIMES)), default=None),
-        behind=awaited_holder(workflow, given.get("clusterNamespace", ""), given.get("clusterName", "")),
+        judged_at=_last_activity(steps),
+        behind=awaited_holder(workflow, parameters.get("clusterNamespace", ""), parameters.get("clusterName", "")),
         failed_hook=first_failed_hook(nodes_by_id(workflow)) if result and result.exit else None,
     )
+
+
+def _current_step(steps: list[Step], suspension: suspensions.Suspension | None, in_queue: datetime | None) -> str:
+    if suspension:
+        return suspension.step
+    for step in reversed(steps):
+        if step.phase in ("Running", "Pending"):
+            return step.name
+    return QUEUE if in_queue else ""
+
+
+def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
+    if blocked_nodes:
+        return _why(blocked_nodes[-1])
+    if phase == "Pending":  # such as a Workflow that waits for its mutex
+        return text(workflow, "status", "message")
+    return ""
+
+
+def _last_activity(steps: list[Step]) -> datetime | None:
+    times = []
+    for step in steps:
+        for key in _TIMES:
+            if time := instant(step.node, key):
+                times.append(time)
+    return max(times, default=None)
 
 
 def _is_blocked(node: Object) -> bool:

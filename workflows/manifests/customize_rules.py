@@ -83,28 +83,49 @@ def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
 
 
 def _of_templates(old: Manifest, new: Manifest) -> Iterator[str]:
-    generated = {each["name"]: each for each in old["templates"]}
-    names = [each.get("name", "") for each in new.get("templates", [])]
+    generated = {template["name"]: template for template in old["templates"]}
+    names = [template.get("name", "") for template in new.get("templates", [])]
     for name in generated:
-        if names.count(name) != 1:
-            yield f"{'repeats' if name in names else 'removes or renames'} step {name}"
+        if name not in names:
+            yield f"removes or renames step {name}"
+        elif names.count(name) > 1:
+            yield f"repeats step {name}"
+
+    # The lifecycle hooks, steps and templates that the user has added. Each of them can call a template.
     added: list[Any] = [hook for event, hook in new.get("hooks", {}).items() if event not in old["hooks"]]
     for name, template in zip(names, new.get("templates", []), strict=True):
         if name == old["entrypoint"]:
-            own_groups, groups = generated[name]["steps"], template.get("steps", [])
-            own_names = [group[0]["name"] for group in own_groups]
-            added += [step for group in groups for step in group if step.get("name") not in own_names]
-            yield from _of_the_order(own_groups, groups)
-            yield from _of_step(generated[name], template | {"steps": own_groups}, f"step {name}")
+            old_groups = generated[name]["steps"]
+            new_groups = template.get("steps", [])
+            added += _added_steps(old_groups, new_groups)
+            yield from _of_the_order(old_groups, new_groups)
+            yield from _of_step(generated[name], template | {"steps": old_groups}, f"step {name}")
         elif name in generated:
             yield from _of_step(generated[name], template, f"step {name}")
         else:
             added.append(template)
-            if captions.is_generated(name):  # a run's result is read from the nodes of such templates
-                yield f"adds a template {name}, whose name is reserved"
-            runs_a_pod = template.keys() & {"container", "containerSet", "script", "resource"}
-            if runs_a_pod and template.get("serviceAccountName", RUNNER) == RUNNER:
-                yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
+            yield from _of_added_template(name, template)
+    yield from _of_calls(added, generated, names)
+
+
+def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manifest]:
+    generated_names = [group[0]["name"] for group in old_groups]
+    for group in new_groups:
+        for step in group:
+            if step.get("name") not in generated_names:
+                yield step
+
+
+def _of_added_template(name: str, template: Manifest) -> Iterator[str]:
+    if captions.is_generated(name):  # a run's result is read from the nodes of such templates
+        yield f"adds a template {name}, whose name is reserved"
+    runs_a_pod = template.keys() & {"container", "containerSet", "script", "resource"}
+    if runs_a_pod and template.get("serviceAccountName", RUNNER) == RUNNER:
+        yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
+
+
+def _of_calls(added: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
+    """Allow the added parts to call only added templates."""
     for name in dict.fromkeys(_called(added)):
         if name == _REFERENCE:  # a run's result is read from its nodes by their templates' names
             yield "uses a templateRef, whose steps could be taken for ours; call it from a hook instead"

@@ -19,6 +19,7 @@ from guards.kube.access import (
     RUN_RULES,
     SENSOR_RULES,
     SUBMITTER_RULES,
+    Kind,
     Rule,
     cluster_rules,
     read_only,
@@ -87,42 +88,60 @@ The namespace is empty for a ClusterRole.
 
 def grants(site: Site) -> Iterator[Grant]:
     """Yield every exported Role with the ServiceAccounts bound to it."""
-    steps = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
-    yield (
-        RUN_ROLE,
-        site.argo.namespace,
-        RUN_RULES + (CAUSE_RULES if site.has_hooks or talosctl.image(site) else ()),
-        steps,
-    )
-    readers = (*steps, DRILLER)
+    step_accounts = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
+    run_rules: tuple[Rule, ...] = RUN_RULES
+    if site.has_hooks or talosctl.image(site):
+        run_rules += CAUSE_RULES
+    yield RUN_ROLE, site.argo.namespace, run_rules, step_accounts
     if site.has_hooks:
         yield HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, (HOOK_ACCOUNT, *users_accounts(site))
-    yield from ((checks.ROLE, namespace, rules, readers) for namespace, rules in checks.rules(site).items())
-    yield from (
-        (preconditions.ROLE, namespace, rules, readers) for namespace, rules in preconditions.rules(site).items()
-    )
+
+    readers = (*step_accounts, DRILLER)
+    for namespace, rules in checks.rules(site).items():
+        yield checks.ROLE, namespace, rules, readers
+    for namespace, rules in preconditions.rules(site).items():
+        yield preconditions.ROLE, namespace, rules, readers
     for namespace in site.namespaces:
-        adapters = site.adapters_in(namespace)
-        machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
-        providers = tuple(kind for adapter in adapters for kind in adapter.granted)
-        planes = tuple(adapter.kind for adapter in adapters)
-        for account in steps:
-            for name, clusters in numbered(account, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
-                leases = tuple(lease_name(cluster.name) for cluster in clusters)
-                leases += tuple(attention_lease_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-                permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-                rules = cluster_rules(
-                    machines, leases, remediator=account == REMEDIATOR, permits=permits, providers=providers
-                )
-                yield name, namespace, rules, (account,)
-        reads = read_only(cluster_rules(machines, (), providers=providers))
-        gate = rules_for((ROLLOUT_PERMIT,), ("get",)) if any(map(site.enforces, site.clusters_in(namespace))) else ()
-        yield DRILLER, namespace, reads + gate, (DRILLER,)
-        if site.events.enabled and planes:
-            yield EVENT_SOURCE, namespace, rules_for(planes, EVENT_SOURCE_VERBS), (EVENT_SOURCE,)
-        if site.backstop and planes:
-            yield BACKSTOP, namespace, rules_for(planes, BACKSTOP_VERBS), (BACKSTOP,)
+        yield from _of_the_steps(site, namespace, step_accounts)
+        yield from _of_the_triggers(site, namespace)
     yield f"{DRILLER}-run", site.argo.namespace, DRILL_RULES, (DRILLER,)
+    yield from _of_optional_accounts(site)
+
+
+def _of_the_steps(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[Grant]:
+    """Yield the Roles of runs and drills in a namespace that holds Clusters."""
+    providers: tuple[Kind, ...] = ()
+    for adapter in site.adapters_in(namespace):
+        providers += adapter.granted
+    machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
+    for account in accounts:
+        is_remediator = account == REMEDIATOR
+        for name, clusters in numbered(account, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+            enforced = [cluster for cluster in clusters if site.enforces(cluster)]
+            leases = tuple(lease_name(cluster.name) for cluster in clusters)
+            leases += tuple(attention_lease_name(cluster.name) for cluster in enforced)
+            permits = tuple(permit_name(cluster.name) for cluster in enforced)
+            rules = cluster_rules(machines, leases, remediator=is_remediator, permits=permits, providers=providers)
+            yield name, namespace, rules, (account,)
+
+    drill_rules = read_only(cluster_rules(machines, (), providers=providers))
+    if any(map(site.enforces, site.clusters_in(namespace))):
+        drill_rules += rules_for((ROLLOUT_PERMIT,), ("get",))
+    yield DRILLER, namespace, drill_rules, (DRILLER,)
+
+
+def _of_the_triggers(site: Site, namespace: str) -> Iterator[Grant]:
+    """Yield the Roles with which the triggers read the control planes of a namespace."""
+    control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
+    if not control_planes:
+        return
+    if site.events.enabled:
+        yield EVENT_SOURCE, namespace, rules_for(control_planes, EVENT_SOURCE_VERBS), (EVENT_SOURCE,)
+    if site.backstop:
+        yield BACKSTOP, namespace, rules_for(control_planes, BACKSTOP_VERBS), (BACKSTOP,)
+
+
+def _of_optional_accounts(site: Site) -> Iterator[Grant]:
     if site.has_trigger:
         yield SENSOR, site.argo.namespace, SENSOR_RULES, (SENSOR,)
     if site.backstop:

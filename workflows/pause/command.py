@@ -16,6 +16,8 @@ from workflows.terminal.program import as_typed
 
 if TYPE_CHECKING:
     from guards.core.model import Pool, Snapshot
+    from guards.core.poll import Poll
+    from guards.kube.ports import ManagementCluster
     from workflows.pause.pause import Pause
 
 BRAKE_EXAMPLES = """\b
@@ -75,32 +77,61 @@ def release(which: Which, yes: Yes = False, pool: Pools = None) -> None:
 
     In enforce mode, removing a machine still needs a permit.
     """
-    from workflows.pause import pause
-    from workflows.pause.release import command, selected, warnings
+    from workflows.pause.pause import lift
+    from workflows.pause.release import command, selected
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        poll = reader(client, where).poll().poll
+        poll = reader(client, target).poll().poll
         snapshot = poll.snapshot
         chosen = selected(snapshot, pool or ())
-        paused = [each for each in snapshot.pools if each.paused or any(m.paused for m in snapshot.machines_in(each))]
-        found = {each: pause.pauses(client, snapshot, each) for each in paused}
-        braked = {each: own for each, pauses in found.items() if (own := [one for one in pauses if one.by])}
-        for each in chosen:
-            for line in _left_paused(snapshot, each, found.get(each, [])):
+        pauses = _pauses_by_pool(client, snapshot)
+        for chosen_pool in chosen:
+            for line in _left_paused(snapshot, chosen_pool, pauses.get(chosen_pool, [])):
                 typer.echo(line)
-        released = [each for each in chosen if each in braked]
+
+        braked = [paused_pool for paused_pool in pauses if _set_by_brake(pauses[paused_pool])]
+        released = [chosen_pool for chosen_pool in chosen if chosen_pool in braked]
         if not released:
-            return typer.echo(f"{snapshot.cluster.name}: nothing to release")
-        plan = [f"release {each}, paused by {printable(braked[each][-1].by, 200)}" for each in released]
-        resumed = [each for each in released if all(one.by for one in found[each] if one.is_of(each))]
-        ask(as_typed("\n".join([*plan, *warnings(poll, resumed)])), yes)
-        for one in (one for each in released for one in braked[each]):
-            done = pause.lift(client, snapshot.cluster.namespace, one)
-            typer.echo(f"{one} {'released' if done else 'was changed by someone else; left unchanged'}")
-    for each in (each for each in braked if each not in released):
-        typer.echo(f"{each} stays paused until you run:\n  {as_typed(command(snapshot, each))}")
-    return None
+            typer.echo(f"{snapshot.cluster.name}: nothing to release")
+            return
+        ask(_release_plan(poll, released, pauses), yes)
+        for released_pool in released:
+            for pause in _set_by_brake(pauses[released_pool]):
+                lifted = lift(client, snapshot.cluster.namespace, pause)
+                typer.echo(f"{pause} {'released' if lifted else 'was changed by someone else; left unchanged'}")
+    for braked_pool in braked:
+        if braked_pool not in released:  # --pool has left it out
+            typer.echo(f"{braked_pool} stays paused until you run:\n  {as_typed(command(snapshot, braked_pool))}")
+
+
+def _pauses_by_pool(client: "ManagementCluster", snapshot: "Snapshot") -> "dict[Pool, list[Pause]]":
+    from workflows.pause.pause import pauses
+
+    by_pool = {}
+    for pool in snapshot.pools:
+        if pool.paused or any(machine.paused for machine in snapshot.machines_in(pool)):
+            by_pool[pool] = pauses(client, snapshot, pool)
+    return by_pool
+
+
+def _set_by_brake(pauses: "list[Pause]") -> "list[Pause]":
+    return [pause for pause in pauses if pause.by]
+
+
+def _release_plan(poll: "Poll", released: "list[Pool]", pauses: "dict[Pool, list[Pause]]") -> str:
+    """Return the text that the user confirms: the pools to release, and the warnings about those that then resume."""
+    from workflows.pause.release import warnings
+
+    lines = []
+    resumed = []
+    for pool in released:
+        author = _set_by_brake(pauses[pool])[-1].by
+        lines.append(f"release {pool}, paused by {printable(author, 200)}")
+        # Somebody else's pause on the pool itself stays in place.
+        if all(pause.by for pause in pauses[pool] if pause.is_of(pool)):
+            resumed.append(pool)
+    return as_typed("\n".join([*lines, *warnings(poll, resumed)]))
 
 
 def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> Iterator[str]:

@@ -74,21 +74,23 @@ def pull(
     failures: dict[str, str] = {}
 
     def pause(kind: Kind, name: str) -> None:
-        what = f"{kind.name} {name}"
+        subject = f"{kind.name} {name}"
         try:
             done = edit(cluster, kind, snapshot.cluster.namespace, name, partial(_paused, value=value))
         except NotFound:
-            return
+            return  # it was deleted meanwhile
         except KubeError as error:
-            failures[what] = f"{what} is not paused: {error}"
-        else:
-            tell(f"{what} {'paused' if done else 'was already paused'}")
+            failures[subject] = f"{subject} is not paused: {error}"
+            return
+        tell(f"{subject} {'paused' if done else 'was already paused'}")
 
     for pool in pools:
         pause(pool_kind(pool.kind, pool.provider), pool.name)
-    for pool in (each for each in pools if each.scope is Scope.WORKERS):
+    worker_pools = [pool for pool in pools if pool.scope is Scope.WORKERS]
+    for pool in worker_pools:
+        is_paused = pool.reference not in failures  # otherwise no confirmation will come
         try:
-            for name in _sets_until_settled(cluster, snapshot, pool, sleep, wait=pool.reference not in failures):
+            for name in _sets_until_settled(cluster, snapshot, pool, sleep, wait=is_paused):
                 pause(MACHINE_SET, name)
         except (KubeError, _Unconfirmed) as error:
             failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"

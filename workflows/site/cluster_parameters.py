@@ -26,30 +26,40 @@ def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """See `Site.own_parameters`."""
     provider = site.provider_of(cluster)
-    own = asked_parameters(site, cluster) | ({} if provider == registry.DEFAULT else {"controlPlaneProvider": provider})
-    if cluster.windows is not None:
-        own["windows"] = "; ".join(cluster.windows)
+    parameters = asked_parameters(site, cluster)
+    if provider != registry.DEFAULT:
+        parameters["controlPlaneProvider"] = provider
+    if cluster.windows is not None:  # an empty list overrides the top-level windows too
+        parameters["windows"] = "; ".join(cluster.windows)
     if cluster.exempt.keys:
-        own["exempt"] = ",".join(cluster.exempt.keys)
+        parameters["exempt"] = ",".join(cluster.exempt.keys)
     if waived := (*site.preconditions.waive, *cluster.preconditions.waive, *storage_waivers(site, cluster)):
-        own["waive"] = ",".join(waived)
-    if not site.enforces(cluster):
-        return own
+        parameters["waive"] = ",".join(waived)
+    if site.enforces(cluster):
+        parameters |= _enforce_parameters(site, cluster)
+    return parameters
+
+
+def _enforce_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+    """Return the parameters that only a cluster in enforce mode has."""
+    parameters = {}
     if probes := site.preconditions_of(cluster).probes_with(storage=bool(entries_of(site, cluster))):
-        own["preconditions"] = probes
+        parameters["preconditions"] = probes
     if site.reboots_hosts(cluster):
-        own["rebootFreed"] = "true"
-    order = ",".join(cluster.worker_order or (pool.name for pool in cluster.workers if pool.replicas))
+        parameters["rebootFreed"] = "true"
     if canary := canary_of(site, cluster):
-        own["canary"] = canary
+        parameters["canary"] = canary
     if checks := checks_of(site, cluster):
-        own["checks"] = encode(checks)
+        parameters["checks"] = encode(checks)
     if hooks := hooks_parameter(site, cluster):
-        own["hooks"] = hooks
-    own |= _storage_parameters(site, cluster)
+        parameters["hooks"] = hooks
+    parameters |= _storage_parameters(site, cluster)
     if site.sync_period:
-        own["syncPeriod"] = site.sync_period
-    return own | {"enforce": "true"} | ({"workerOrder": order} if order else {})
+        parameters["syncPeriod"] = site.sync_period
+    parameters["enforce"] = "true"
+    if order := cluster.worker_order or [pool.name for pool in cluster.workers if pool.replicas]:
+        parameters["workerOrder"] = ",".join(order)
+    return parameters
 
 
 def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:

@@ -168,26 +168,36 @@ class Hook(Part):
     def _is_consistent(self) -> "Hook":
         if sum(kind is not None for kind in (self.python, self.container, self.template_ref)) != 1:
             raise ValueError("expected exactly one of python, container and templateRef")
-        if self.inputs and not self.template_ref:
+        if self.template_ref:
+            self._reject_pod_settings()
+        elif self.inputs:
             raise ValueError("inputs is only for a templateRef; other hooks get their values without it")
-        if self.template_ref and self.service_account_name:
+        self._reject_provided_values()
+        return self
+
+    def _reject_pod_settings(self) -> None:
+        """Reject the keys that need a pod which `export` generates. A referenced template defines its own."""
+        if self.service_account_name:
             raise ValueError("serviceAccountName cannot apply to a templateRef; set it in the referenced template")
-        if self.template_ref and self.workload_rules:
+        if self.workload_rules:
             raise ValueError("workloadRules cannot apply to a templateRef; mount a kubeconfig in that template")
-        if self.workload_rules and self.container and any(each.name == "KUBECONFIG" for each in self.container.env):
-            raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
-        if self.log_in_message and self.template_ref:
+        if self.log_in_message:
             raise ValueError(
                 "logInMessage cannot apply to a templateRef; "
                 "set terminationMessagePolicy: FallbackToLogsOnError on the container of that template"
             )
-        if self.drill and self.template_ref:
+        if self.drill:
             raise ValueError("drill cannot apply to a templateRef, which a drill never starts; remove the key")
+
+    def _reject_provided_values(self) -> None:
+        """Reject a variable or constant that would override what another key provides."""
+        variables = [variable.name for variable in self.container.env] if self.container else []
+        if self.workload_rules and "KUBECONFIG" in variables:
+            raise ValueError("workloadRules provides KUBECONFIG; remove it from env")
         if self.drill and any(key.lower().replace("-", "_") == DRY_RUN for key in self.with_):
             raise ValueError(f"drill provides {DRY_RUN}; remove it from `with`")
-        if self.drill and self.container and any(each.name == "ROLLOUT_DRY_RUN" for each in self.container.env):
+        if self.drill and "ROLLOUT_DRY_RUN" in variables:
             raise ValueError("drill provides ROLLOUT_DRY_RUN; remove it from env")
-        return self
 
     @property
     def values(self) -> tuple[str, ...]:

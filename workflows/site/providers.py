@@ -2,6 +2,7 @@
 
 from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from workflows.site.clusters import Cluster
 from workflows.site.image_factory import sets_installer_image
 from workflows.site.keys import SiteKeys
 
@@ -9,28 +10,41 @@ from workflows.site.keys import SiteKeys
 def require_providers_fit(site: SiteKeys) -> None:
     """Raise ValueError for a key that a cluster's control-plane provider cannot use."""
     for cluster in site.clusters:
-        adapter = site.adapter_of(cluster)
-        has = f"cluster {cluster.name}: controlPlaneProvider is {site.provider_of(cluster)}"
-        if cluster.overlay and not (adapter and adapter.kind.name == TALOS_CONTROL_PLANE.name):
-            raise ValueError(f"{has}, but only Talos manifests are generated; remove overlay")
-        if cluster.control_plane_service_account and not site.service_account_of(cluster):
-            raise ValueError(f"{has}, whose gate needs no account; remove controlPlaneServiceAccount")
-        if adapter and not adapter.remediable and int(cluster.parameters.get("maxRemediations", "0")):
-            raise ValueError(f"{has}, but remediation needs Talos; remove maxRemediations")
-    if site.remediation.enabled and not any(each and each.remediable for each in map(site.adapter_of, site.clusters)):
+        _require_cluster_keys_fit(site, cluster)
+    adapters = [site.adapter_of(cluster) for cluster in site.clusters]
+    if site.remediation.enabled and not any(adapter and adapter.remediable for adapter in adapters):
         raise ValueError("remediation.enabled: remediation needs Talos, which no cluster uses; remove the key")
     if site.hosts.reboot_freed and not any(map(site.reboots_hosts, site.clusters)):
         raise ValueError(
             "hosts.rebootFreed: no cluster in enforce mode has `machines: MetalMachine`; set enforce: true for a "
             "cluster on Sidero Metal, or remove the key"
         )
-    if site.backstop and not any(map(site.adapter_of, site.clusters)):
+    if site.backstop and not any(adapters):
         raise ValueError("backstop: no cluster has a supported control plane to look at; remove backstop")
-    inheriting = (c for c in site.clusters if site.service_account_of(c) and not c.control_plane_service_account)
-    providers = sorted(set(map(site.provider_of, inheriting)))
+    _require_account_of_one_provider(site)
+
+
+def _require_cluster_keys_fit(site: SiteKeys, cluster: Cluster) -> None:
+    adapter = site.adapter_of(cluster)
+    subject = f"cluster {cluster.name}: controlPlaneProvider is {site.provider_of(cluster)}"
+    is_talos = adapter is not None and adapter.kind.name == TALOS_CONTROL_PLANE.name
+    if cluster.overlay and not is_talos:
+        raise ValueError(f"{subject}, but only Talos manifests are generated; remove overlay")
+    if cluster.control_plane_service_account and not site.service_account_of(cluster):
+        raise ValueError(f"{subject}, whose gate needs no account; remove controlPlaneServiceAccount")
+    if adapter and not adapter.remediable and int(cluster.parameters.get("maxRemediations", "0")):
+        raise ValueError(f"{subject}, but remediation needs Talos; remove maxRemediations")
+
+
+def _require_account_of_one_provider(site: SiteKeys) -> None:
+    """The top-level account is that of one controller, so the clusters that inherit it must share their provider."""
+    providers = set()
+    for cluster in site.clusters:
+        if site.service_account_of(cluster) and not cluster.control_plane_service_account:
+            providers.add(site.provider_of(cluster))
     if site.control_plane_service_account and len(providers) != 1:
-        seen = " and ".join(providers) or "no cluster"
-        raise ValueError(f"controlPlaneServiceAccount applies to {seen}; set it on the clusters that need it")
+        names = " and ".join(sorted(providers)) or "no cluster"
+        raise ValueError(f"controlPlaneServiceAccount applies to {names}; set it on the clusters that need it")
 
 
 def require_supported_image_factory(site: SiteKeys) -> None:

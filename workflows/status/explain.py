@@ -48,37 +48,66 @@ class Explanation(NamedTuple):
 
 
 def advice(
-    now: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = (), log: HookLog | None = None
+    situation: Situation, storage: Sequence[Insight] = (), holders: Sequence[Insight] = (), log: HookLog | None = None
 ) -> Advice:
-    """`storage` has the notices of `missing_copies`. Only a lost quorum comes before its warnings.
+    """Return the worst problem, what to do, what to avoid, and the details.
 
-    `holders` has the notices of `holder_without_a_run` and `holding_volumes`.
+    `storage` has the notices of `missing_copies`, and `holders` those of `holder_without_a_run` and `holding_volumes`.
     """
-    found = (*insights(now), *holders)
-    problems = [each for each in found if each.level is not Level.INFO]
-    urgent = [each for each in problems if each.rule == "quorum" and each.level is Level.ERROR]
-    headline = _headline(problems[0]) if problems else activity(now, found)
-    if urgent:  # any other advice could cost a member, except stopping further removals
-        brakes = [one for each in problems for one in each.remedies if one.purpose is Purpose.BRAKE]
-        remedies = [*urgent[0].remedies, *brakes]
+    notices = [*insights(situation), *holders]
+    problems = _problems(notices)
+    lost_quorum = [problem for problem in problems if problem.rule == "quorum" and problem.level is Level.ERROR]
+    headline = _headline(problems[0]) if problems else activity(situation, tuple(notices))
+    if lost_quorum:  # any other advice could cost a member, except stopping further removals
+        brakes = [remedy for remedy in _remedies_of(problems) if remedy.purpose is Purpose.BRAKE]
+        remedies = [*lost_quorum[0].remedies, *brakes]
+        notices = [notice for notice in notices if not (notice.level is Level.INFO and notice.rule == "G4")]
     else:
-        remedies = [one for each in found for one in each.remedies if one.purpose is not Purpose.EXPLAIN]
-        if not any(one.purpose is Purpose.INSPECT for one in remedies):
-            remedies += to_look_at(now, problems)
-    shown = [each for each in found if not (urgent and each.level is Level.INFO and each.rule == "G4")]
-    details = [*(line for each in shown for line in _details_of(each)), *machine_lines(now), *facts(now)]
-    details = [*(line for each in storage for line in _details_of(each)), *details]
-    if not urgent and (short := [each for each in storage if each.level is not Level.INFO]):
-        details = [headline, *(each for each in details if _bare(each) != _bare(headline))]
-        headline, problems = _headline(short[0]), [*short, *problems]
-        remedies = [*(one for each in short for one in each.remedies), *remedies]
+        remedies = _usual_remedies(situation, notices)
+
+    details = []
+    for notice in (*storage, *notices):
+        details += _details_of(notice)
+    details += [*machine_lines(situation), *facts(situation)]
+
+    missing_copies = _problems(storage)
+    if missing_copies and not lost_quorum:  # they outrank every other problem, whose headline becomes a detail
+        details = [headline, *_without_headline(details, headline)]
+        headline = _headline(missing_copies[0])
+        problems = [*missing_copies, *problems]
+        remedies = [*_remedies_of(missing_copies), *remedies]
+
+    warnings: list[str] = []
+    for problem in lost_quorum or problems:
+        warnings += problem.avoid
     return Advice(
         headline=_sentence(headline),
         remedies=_distinct(remedies),
-        avoid=tuple(dict.fromkeys(warning for each in urgent or problems for warning in each.avoid)),
-        details=tuple(dict.fromkeys(each for each in details if _bare(each) != _bare(headline))),
+        avoid=tuple(dict.fromkeys(warnings)),
+        details=tuple(dict.fromkeys(_without_headline(details, headline))),
         hook_log=log,
     )
+
+
+def _problems(notices: Iterable[Insight]) -> list[Insight]:
+    return [notice for notice in notices if notice.level is not Level.INFO]
+
+
+def _remedies_of(notices: Iterable[Insight]) -> Iterator[Remedy]:
+    for notice in notices:
+        yield from notice.remedies
+
+
+def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Remedy]:
+    """Return the notices' remedies, except running `explain` itself. Add something to inspect if they have nothing."""
+    remedies = [remedy for remedy in _remedies_of(notices) if remedy.purpose is not Purpose.EXPLAIN]
+    if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
+        remedies += to_look_at(situation, _problems(notices))
+    return remedies
+
+
+def _without_headline(details: Iterable[str], headline: str) -> list[str]:
+    return [line for line in details if _bare(line) != _bare(headline)]
 
 
 def explanation(now: Situation) -> Explanation:

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 
 from guards.judge.findings import Finding, Level
-from guards.judge.successor import Successor
+from guards.judge.successor import Part, Successor
 from guards.judge.talos.merging import MAIN, Documents
 from guards.judge.talos.patches import faults
 from guards.judge.talos.releases import TESTED, label
@@ -38,6 +38,7 @@ _SUPERSEDED = {
 """Paths in the main document, each with the kind that replaces it. Talos rejects a configuration that has both."""
 _RETIRED_INSTALLER = re.compile(r"ghcr\.io/siderolabs/installer:(v\d.*)")
 _FIX = "correct it in git"
+_NO_DISK = "no patch sets machine.install.disk or diskSelector"
 
 
 def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -176,28 +177,45 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Fi
 
 def no_install_disk(successor: Successor) -> Iterator[Finding]:
     """A server that boots from the network is told where to install Talos. The provider generates no disk."""
-    config, base, template = successor.talos, rendered(successor), successor.infrastructure
-    if config is None or not base.exact or (base.contract or TESTED) > TESTED:
+    config, template = successor.talos, successor.infrastructure
+    base = rendered(successor)
+    if config is None or not base.exact:
         return
-    text = "no patch sets machine.install.disk or diskSelector"
-    fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
+    if (base.contract or TESTED) > TESTED:  # a newer Talos may take its disk from another setting
+        return
     is_pinned = bool(template and template.spec.text("serverRef", "name"))
     has_servers = template is None or is_pinned or template.spec.at("serverClassRef")
-    if successor.infrastructure_kind != SIDERO_TEMPLATE or not has_servers:
-        if not _has_disk(base.documents) and _drops_the_disk(base):
-            text = f"a patch replaces machine.install or removes its disk, and then {text}"
-            yield Finding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
-        return
-    known = [each for each in on_servers(successor) if each.server and each.server.certain]
-    without = [each.server for each in known if each.server and each.exact and not _has_disk(each.documents)]
-    if not (known and config.certain and (is_pinned or successor.server_class)):
+    if successor.infrastructure_kind == SIDERO_TEMPLATE and has_servers:
+        yield from _no_disk_on_servers(successor, config, base, is_pinned=is_pinned)
+    elif not _has_disk(base.documents) and _drops_the_disk(base):
+        # It is only a warning, because a machine that boots from a disk image installs nothing.
+        text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
+        yield Finding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
+
+
+def _no_disk_on_servers(successor: Successor, config: Part, base: Rendering, *, is_pinned: bool) -> Iterator[Finding]:
+    """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too."""
+    known_servers = 0
+    without_disk = []
+    for rendering in on_servers(successor):
+        if not rendering.server or not rendering.server.certain:
+            continue
+        known_servers += 1
+        if rendering.exact and not _has_disk(rendering.documents):
+            without_disk.append(rendering.server)
+
+    has_all_patches = known_servers > 0 and config.certain and (is_pinned or successor.server_class)
+    if not has_all_patches:
         if not _has_disk(base.documents):
-            text = f"the install disk, because {text} and the ServerClass or its Servers are not at hand"
+            text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
             yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
-    elif len(without) == len(known):
-        yield report(Level.ERROR, config, config.spec, f"{text}, so {fix}")
-    else:
-        yield from (report(Level.ERROR, each, each.spec, f"{text} for it, so {fix}") for each in without)
+        return
+    fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
+    if len(without_disk) == known_servers:  # one error for the pool replaces one for every Server
+        yield report(Level.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
+        return
+    for server in without_disk:
+        yield report(Level.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
 
 
 def installer(rendering: Rendering) -> Node | None:

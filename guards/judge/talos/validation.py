@@ -39,41 +39,71 @@ class _Verdict:
 
 def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
     """Yield what talosctl says about the configuration, or why it was not asked."""
-    config, patches = successor.talos, [each for each in rendering.patches if each.name != DATA]
-    if config is None or (rendering.contract is None and is_generated(config) and config.spec.text("talosVersion")):
+    config = successor.talos
+    if config is None:
         return
+    if rendering.contract is None and is_generated(config) and config.spec.text("talosVersion"):
+        return  # that version is unusable, so what the provider would generate is unknown
     if reason := _not_asked(successor, config, rendering):
-        if any(not each.is_implied for each in rendering.patches):
+        if any(not patch.is_implied for patch in rendering.patches):
             yield Finding(Level.NOT_CHECKED, config, config.spec, reason)
         return
-    if not any(each.is_json6902 for each in patches):  # only these can refer to it, and clusters can share a result
-        patches = [each for each in patches if each.name != NETWORK]
+
+    patches = _patches_to_apply(rendering)
+    base = _base(successor, config, rendering)
+    parts = [Patch(config, DATA, config.spec.at(DATA) or config.spec, base.data), *patches]
+    written = [part.text for part in parts]
+    blank = written
+    if successor.means.unfinished:
+        blank = [blanked(part.text, part.of.placeholder) for part in parts]
+    if blank != written:
+        text = "the values in Talos patches that are placeholders or encrypted"
+        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
+    try:
+        verdict = _cached(successor, base, written, blank)
+    except Unavailable as error:
+        yield Finding(Level.UNKNOWN, config, config.spec, str(error))
+        return
+    if verdict.cause:
+        yield _finding(successor, rendering, parts[verdict.patch + 1], verdict)
+    else:
+        yield from _newer_than_the_provider(successor, config, patches, verdict)
+
+
+def _patches_to_apply(rendering: Rendering) -> list[Patch]:
+    patches = [patch for patch in rendering.patches if patch.name != DATA]  # that is the base
+    if any(patch.is_json6902 for patch in patches):
+        return patches
+    # Only a JSON6902 patch can refer to the cluster's network. Without it, clusters can share a cached result.
+    return [patch for patch in patches if patch.name != NETWORK]
+
+
+def _base(successor: Successor, config: Part, rendering: Rendering) -> Base:
     version = successor.version.text()
-    base = Base(
+    return Base(
         MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
         label(rendering.contract or TESTED),
         version if _VERSION.fullmatch(version) else "",
         data="" if is_generated(config) else config.spec.text(DATA),
         installs=is_metal(successor),
     )
-    parts = [Patch(config, DATA, config.spec.at(DATA) or config.spec, base.data), *patches]
-    written = [part.text for part in parts]
-    blank = [blanked(part.text, part.of.placeholder) for part in parts] if successor.means.unfinished else written
-    if blank != written:
-        text = "the values in Talos patches that are placeholders or encrypted"
-        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
-    try:
-        verdict = _cached(successor, base, written, blank)
-    except Unavailable as reason:
-        yield Finding(Level.UNKNOWN, config, config.spec, str(reason))
+
+
+def _newer_than_the_provider(
+    successor: Successor, config: Part, patches: Sequence[Patch], verdict: _Verdict
+) -> Iterator[Finding]:
+    """Yield a note if talosctl may have accepted keys that the bootstrap provider does not know yet."""
+    provider = successor.provider_talos
+    if not provider:
         return
-    if verdict.cause:
-        yield _finding(successor, rendering, parts[verdict.patch + 1], verdict)
-    elif (provider := successor.provider_talos) and provider < (minor(verdict.program) or provider):
-        kinds = (each.text("kind") for patch in patches if patch.of is config for each in patch.documents)
-        if any(kinds):
+    talosctl = minor(verdict.program)
+    if not talosctl or talosctl <= provider:
+        return
+    for patch in patches:
+        if patch.of is config and any(document.text("kind") for document in patch.documents):
             text = f"keys of Talos documents that are newer than the bootstrap provider; use talosctl {label(provider)}"
             yield Finding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_CHOOSE})")
+            return
 
 
 def _not_asked(successor: Successor, config: Part, rendering: Rendering) -> str:

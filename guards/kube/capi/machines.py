@@ -109,14 +109,17 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
     for control-plane machines or only for workers, and are skipped for a Machine of the other role.
     """
     where = NEW[version]
-    new, old = bool(items(item, *where)), bool(items(item, *OLD[version]))
-    deleting_since, node = instant(item, "metadata", "deletionTimestamp"), text(item, "status", "nodeRef", "name")
-    provisioned = ("initialization", "infrastructureProvisioned") if version == "v1beta2" else ("infrastructureReady",)
-    infrastructure_ready = flag(item, "status", *provisioned) and not causes.infrastructure_broke(item, version)
+    has_new_conditions = bool(items(item, *where))
+    # The legacy conditions stand in only for a Machine that has no v1beta2-style ones.
+    only_old_conditions = bool(items(item, *OLD[version])) and not has_new_conditions
+    deleting_since = instant(item, "metadata", "deletionTimestamp")
+    node = text(item, "status", "nodeRef", "name")
+    infrastructure_ready = _is_provisioned(item, version) and not causes.infrastructure_broke(item, version)
     control_plane = label(item, CONTROL_PLANE_LABEL) is not None
     needed = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
-    update, node_ready = read_update(item, where), _node_ready(item, version)
+    update = read_update(item, where)
+    node_ready = _node_ready(item, version)
     pause = condition(item, where, "Paused")
     transitions = (pause.since, *(condition(item, where, kind).since for kind in needed))
     return MachineRow(
@@ -130,9 +133,9 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         deleting_since=deleting_since,
         deletion=_deletion(condition(item, where, "Deleting")) if deleting_since else "",
         teardown=read_teardown(item, condition(item, where, "Deleting")) if deleting_since else None,
-        sight=_sight(item, where) if new else None,
-        stand_in=_stand_in(item) if version == "v1beta1" and old and not new else None,
-        only_old_conditions=old and not new,
+        sight=_sight(item, where) if has_new_conditions else None,
+        stand_in=_stand_in(item) if version == "v1beta1" and only_old_conditions else None,
+        only_old_conditions=only_old_conditions,
         node=node,
         node_awaited="" if node else causes.missing_node_cause(item, version, LONGEST_REASON),
         infrastructure_ready=infrastructure_ready,
@@ -148,12 +151,11 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         unmet=tuple(_unmet(item, where, needed)),
         paused=annotation(item, PAUSED_ANNOTATION) is not None,
         addresses=tuple(_addresses(item)),
-        hostnames=tuple(name for name in _of_type(item, "Hostname") if _HOST_NAME.fullmatch(name)),
+        hostnames=_hostnames(item),
         kubelet_silent=_is_silent(node_ready),
         node_ready=node_ready.status,
         node_ready_since=node_ready.since,
-        has_host=bool(text(item, "spec", "providerID") or items(item, "status", "addresses"))
-        or flag(item, "status", *provisioned),
+        has_host=_has_host(item, version),
         server=_sidero_server(item),
         never_available=_was_never_available(item, where),
         node_never_ready=not node or (update.changed_at is None and _was_never_ready(item, node_ready)),
@@ -165,10 +167,30 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         skips_remediation=annotation(item, SKIP_REMEDIATION) is not None,
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
-        failing=any(condition(item, where, kind).status is Ready.FALSE for kind in _DELETION_HEALTH),
+        failing=_is_failing(item, where),
         labels=string_map(item, "labels"),
         member=_member(item, version) if control_plane else None,
     )
+
+
+def _is_provisioned(item: Object, version: str) -> bool:
+    if version == "v1beta2":
+        return flag(item, "status", "initialization", "infrastructureProvisioned")
+    return flag(item, "status", "infrastructureReady")
+
+
+def _has_host(item: Object, version: str) -> bool:
+    if text(item, "spec", "providerID") or items(item, "status", "addresses"):
+        return True
+    return _is_provisioned(item, version)
+
+
+def _hostnames(item: Object) -> tuple[str, ...]:
+    return tuple(name for name in _of_type(item, "Hostname") if _HOST_NAME.fullmatch(name))
+
+
+def _is_failing(item: Object, where: tuple[str, ...]) -> bool:
+    return any(condition(item, where, kind).status is Ready.FALSE for kind in _DELETION_HEALTH)
 
 
 def _sidero_server(item: Object) -> str:
