@@ -9,6 +9,8 @@ from guards.simulator.records import ClusterRecord, Condition, Pool, Record, Tem
 from guards.simulator.state import KUBEADM, State
 
 INITIAL = Template(version="v1.35.0", config="1", infrastructure="metal-1")
+SPACING = 600
+"""Seconds between the creation of two initial machines."""
 
 
 def found_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
@@ -50,5 +52,5 @@ def _pool(world: State, kind: str, name: str, replicas: int, template: Template)
 
 def _settle(world: State, pool: Pool, owner: Record) -> None:
     for _ in range(pool.replicas):
-        world.engine.seconds += 600
+        world.engine.seconds += SPACING
         lifecycle.settle(world, lifecycle.stamp(world, pool, pool.template, owner))

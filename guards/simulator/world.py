@@ -12,7 +12,7 @@ from guards.simulator.community import reconcile_community
 from guards.simulator.control_plane import add_hooks, reconcile_control_plane
 from guards.simulator.deployments import reconcile_deployment, sets_of
 from guards.simulator.engine import Action
-from guards.simulator.founding import INITIAL, found_cluster, found_control_plane, found_workers
+from guards.simulator.founding import INITIAL, SPACING, found_cluster, found_control_plane, found_workers
 from guards.simulator.kubeadm import reconcile_kubeadm
 from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, State
@@ -21,7 +21,7 @@ from guards.simulator.timing import METAL, Timings
 START = datetime(2026, 1, 5, tzinfo=UTC)
 """The simulation's start time. It is midnight, so the time of day in a timeline equals the elapsed time."""
 HISTORY = 86_400.0
-"""Age of the simulated cluster, in seconds, when the simulation starts."""
+"""Minimum age of the simulated cluster, in seconds, when the simulation starts."""
 CONTROLLERS = {SIDEROLABS: reconcile_control_plane, COMMUNITY: reconcile_community, KUBEADM: reconcile_kubeadm}
 HOOKS = {COMMUNITY: ETCD_HOOK, KUBEADM: KUBEADM_HOOK}
 """The pre-terminate hooks of the providers that delete a Machine before they remove its etcd member."""
@@ -57,7 +57,9 @@ class World(State):
         talos, talos-community or kubeadm.
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
-        self.engine.seconds = -HISTORY
+        workers = {f"{cluster}-workers": 3} if workers is None else workers
+        founding = SPACING * (control_planes + sum(workers.values()))
+        self.engine.seconds = -max(HISTORY, founding + HISTORY / 2)
         self.each_event: list[Action] = []
         """Callbacks that run after every simulated event.
 
@@ -67,7 +69,7 @@ class World(State):
         self.enforce, self.provider = enforce, provider
         self.cluster = found_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self.control_plane = found_control_plane(self, control_planes, version)
-        found_workers(self, {f"{cluster}-workers": 3} if workers is None else workers, version)
+        found_workers(self, workers, version)
         if provider in HOOKS:
             add_hooks(self, self.machines(self.control_plane), HOOKS[provider])
             self.admission.gates_delete, self.admission.hook = True, HOOKS[provider]

@@ -14,6 +14,7 @@ from pathlib import Path, PurePath, PurePosixPath
 
 import yaml
 
+from guards.shared.files import read_limited
 from guards.shared.hooks import Phase
 from guards.shared.text import described
 from workflows.exporter import moves
@@ -391,7 +392,7 @@ def _read(path: Path) -> str | None:
 
 def _read_saved(path: Path) -> str | None:
     try:
-        return path.read_bytes().decode(errors="replace")
+        return read_limited(path).decode(errors="replace")
     except FileNotFoundError:
         return None
     except NotADirectoryError as error:

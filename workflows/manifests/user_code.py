@@ -12,6 +12,7 @@ from typing import Any
 
 from hera.shared import global_config
 
+from guards.shared.files import read_limited
 from guards.shared.text import did_you_mean, printable
 from workflows.manifests.hook_source import Unusable
 
@@ -55,7 +56,7 @@ class UserFiles:
 
 def _imported(path: Path, image: str) -> ModuleType:
     try:
-        source = path.read_bytes()
+        source = read_limited(path)
     except OSError as error:
         advice = "correct the path, which is relative to the config file"
         raise Unusable(f"{path} cannot be read ({error.strerror})", advice) from error

@@ -23,9 +23,10 @@ from guards.simulator.timing import METAL
 from workflows.site import Cluster, Site
 from workflows.site.forms import FORMS, OBJECT_NAME, Part, Provider, Version
 from workflows.site.run_values import OF_THE_SITE, RunValues
+from workflows.yamls.input_files import OverLimit, parse, read_text
 from workflows.yamls.mistakes import mistakes
 from workflows.yamls.plain import dump
-from workflows.yamls.reading import NotYaml, documents
+from workflows.yamls.reading import NotYaml
 
 EXAMPLE_SIZE = 3
 """The number of machines assumed for a pool of unknown size."""
@@ -224,21 +225,28 @@ def save(blueprint: Blueprint, path: Path) -> None:
 
     Raises BadBlueprint instead of overwriting a file that is not a snapshot. May also raise OSError.
     """
-    if path.exists() and not path.read_text(encoding="utf-8", errors="replace").startswith(MARK):
+    if path.exists() and not _is_snapshot(path):
         raise BadBlueprint(f"{path} already exists and is not a snapshot")
     document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
     path.write_text(HEAD.format(path=path) + dump(document), encoding="utf-8")
 
 
+def _is_snapshot(path: Path) -> bool:
+    with path.open(encoding="utf-8", errors="replace") as file:
+        return file.read(len(MARK)) == MARK
+
+
 def load(path: Path) -> Blueprint:
     """Read a snapshot file. Raises BadBlueprint."""
     try:
-        found = list(documents(path.read_text(encoding="utf-8"), str(path)))
+        found = parse(read_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         raise BadBlueprint(f"{path}: cannot be read ({reason})") from error
     except NotYaml as error:
         raise BadBlueprint(f"{path}:{error.place.line}: not YAML: {error}") from error
+    except OverLimit as error:
+        raise BadBlueprint(f"{path}:{error.place.line}: {error}") from error
     if len(found) != 1:
         raise BadBlueprint(f"{path}: {len(found)} documents, expected one with the keys cluster and controlPlane")
     try:

@@ -3,14 +3,14 @@ docs/configuration.md.
 """
 
 import codecs
-import errno
 import re
 from pathlib import Path
 
+from guards.shared.files import MIB as MIB
+from guards.shared.files import read_limited
 from workflows.yamls.located import Node, Place
 from workflows.yamls.reading import Budget, NotYaml, TooMany, documents
 
-MIB = 2**20
 MAX_BYTES = 4 * MIB
 """The maximum size of an input file, and of its text after aliases are expanded."""
 MAX_VALUES = 500_000
@@ -28,10 +28,7 @@ class OverLimit(Exception):
 
 def read_text(path: Path) -> str:
     """Return the text with LF line endings. A UTF-8 byte order mark is kept. Raises OSError, UnicodeDecodeError."""
-    with path.open("rb") as file:
-        data = file.read(MAX_BYTES + 1)
-    if len(data) > MAX_BYTES:
-        raise OSError(errno.EFBIG, f"too large: the limit is {MAX_BYTES // MIB} MiB")
+    data = read_limited(path, MAX_BYTES)
     utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # what `>` writes in Windows PowerShell
     return re.sub(r"\r\n?", "\n", data.decode("utf-16" if utf16 else "utf-8"))
 

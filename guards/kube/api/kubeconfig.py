@@ -22,6 +22,7 @@ from guards.kube.api import proxies
 from guards.kube.api.endpoint import Connection, Endpoint, sendable
 from guards.kube.api.impersonation import impersonation_headers
 from guards.kube.errors import NotConfigured
+from guards.shared.files import read_limited
 
 if TYPE_CHECKING:
     from kubernetes.client import Configuration
@@ -80,7 +81,7 @@ def _files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
 
 def _yaml(path: Path) -> dict[str, Any]:
     try:
-        document = yaml.safe_load(path.read_text())
+        document = yaml.safe_load(read_limited(path).decode())
     except OSError as error:
         raise NotConfigured(f"{path}: {error.strerror}. Next: ls -l {path}") from error
     except (ValueError, yaml.YAMLError) as error:
