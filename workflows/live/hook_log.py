@@ -73,7 +73,7 @@ def log_lines(log: HookLog | None) -> list[str]:
 
 def _pod(item: Object) -> _Pod:
     statuses = (*items(item, "status", "initContainerStatuses"), *items(item, "status", "containerStatuses"))
-    own = (each for each in statuses if text(each, "name") != "wait")  # Argo's sidecar
+    own = (each for each in statuses if text(each, "name") not in ("wait", "supervisor"))  # Argo's sidecar
     failed = [text(each, "name") for each in own if _has_not_succeeded(each)]
     container = "main" if "main" in failed else next(iter(failed), "")
     return _Pod(text(item, "metadata", "name"), annotation(item, NODE_ID) or "", container)

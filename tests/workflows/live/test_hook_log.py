@@ -36,6 +36,7 @@ class Pods:
     [
         ({"wait": FAILED, "proxy": FAILED, "main": FAILED}, "main"),
         ({"wait": FAILED, "first": DONE, "second": FAILED}, "second"),
+        ({"supervisor": FAILED, "first": DONE, "second": FAILED}, "second"),
         ({"main": {"running": {"startedAt": "2026-01-05T00:00:00Z"}}}, "main"),
     ],
 )
