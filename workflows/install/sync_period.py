@@ -10,14 +10,16 @@ from functools import partial
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
-from guards.kube.fields import annotation, text
+from guards.kube.fields import annotation, mapping, text
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from guards.shared.naming import MARK
 from workflows.doctor.checks.sync_period import (
-    OPERATOR_GROUP,
+    OPTION,
     RECOMMENDED,
     gated_providers,
+    group_of,
+    how_to_keep,
     is_slow,
     operator_of,
     running,
@@ -28,8 +30,8 @@ from workflows.install.steps import Step
 from workflows.site import Site
 
 PREVIOUS = f"{MARK}previous-sync-period"
-"""On an object of the Cluster API Operator, its value is the earlier period. On a Deployment it is empty."""
-FLAG = f"--sync-period={RECOMMENDED}"
+"""On a provider object, its value is the earlier period. On a Deployment it is empty."""
+FLAG = f"{OPTION}={RECOMMENDED}"
 OPERATOR_SECONDS = 30
 Edit = Callable[[Object, str], Object]
 
@@ -38,15 +40,15 @@ def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list
     has_chosen_more = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED)
     if has_chosen_more or not site.enforced:
         return []
-    details = (
-        "The controller restarts, and then uses a permit within a minute. It reconciles more often, so watch its load.",
-        "An upgrade of Cluster API undoes this. If git has that object, set the period there too.",
+    effect = (
+        "The controller restarts, and then uses a permit within a minute. It reconciles more often, so watch its load."
     )
     steps = []
     for deployment, image in running(controllers, gated_providers(site)):
         if is_slow(deployment, image):
             kind, namespace, name = _holder(client, deployment)
             run = partial(_shorten, client, deployment, image)
+            details = (effect, how_to_keep(deployment, image))
             steps.append(Step(f"Set the sync period of {kind.name} {namespace}/{name} to {RECOMMENDED}", run, details))
     return steps
 
@@ -65,7 +67,7 @@ def _holder(client: Client, deployment: Object) -> tuple[Kind, str, str]:
     """Return the object that holds a controller's sync period."""
     namespace = text(deployment, "metadata", "namespace")
     if owner := operator_of(deployment):
-        return client.discovered(OPERATOR_GROUP, text(owner, "kind")), namespace, text(owner, "name")
+        return client.discovered(group_of(owner), text(owner, "kind")), namespace, text(owner, "name")
     return DEPLOYMENT, namespace, text(deployment, "metadata", "name")
 
 
@@ -90,8 +92,15 @@ def shortened(holder: Object, image: str) -> Object:
     if container := container_of(changed, image):
         container["args"] = [*container.get("args", []), FLAG]  # the last of a repeated flag wins
         annotations[PREVIOUS] = ""
+        return changed
+    manager = dict(mapping(changed, "spec", "manager"))  # the Operator's chart can omit the whole spec
+    changed["spec"] = {**mapping(changed, "spec"), "manager": manager}
+    if period := text(manager, "additionalArgs", OPTION):
+        # The Operator stops reconciling a provider that sets the flag in both places.
+        manager.pop("syncPeriod", None)
+        annotations[PREVIOUS] = annotations.get(PREVIOUS) or period
+        manager["additionalArgs"][OPTION] = RECOMMENDED
     else:
-        manager = changed["spec"].setdefault("manager", {})
         annotations.setdefault(PREVIOUS, manager.get("syncPeriod", ""))
         manager["syncPeriod"] = RECOMMENDED
     return changed
@@ -101,11 +110,13 @@ def restored(holder: Object, image: str) -> Object:
     """Undo `shortened`. A period that somebody has set since then stays."""
     changed = deepcopy(holder)
     previous = changed["metadata"].get("annotations", {}).pop(PREVIOUS, "")
-    manager = changed["spec"].get("manager", {})
+    manager = changed.get("spec", {}).get("manager", {})
     if container := container_of(changed, image):
         container["args"] = [each for each in container.get("args", []) if each != FLAG]
     elif manager.get("syncPeriod") in (RECOMMENDED, f"{RECOMMENDED}0s"):  # Go writes a duration in the second form
         del manager["syncPeriod"]
         if previous:
             manager["syncPeriod"] = previous
+    elif previous and text(manager, "additionalArgs", OPTION) == RECOMMENDED:
+        manager["additionalArgs"][OPTION] = previous
     return changed

@@ -106,7 +106,21 @@ def test_doctor_suggests_patching_the_core_provider_if_the_capi_operator_owns_th
     core["metadata"]["ownerReferences"] = [owner]
     (row,) = warnings(cli)
     patch = '{"spec":{"manager":{"syncPeriod":"1m"}}}'
-    assert row["next"] == f"kubectl -n programs patch coreprovider cluster-api --type merge -p '{patch}'"
+    kind = "coreproviders.operator.cluster.x-k8s.io"
+    assert row["next"] == f"kubectl -n programs patch {kind} cluster-api --type merge -p '{patch}'"
+    assert 'deployment: {"containers": [{"name": "manager", "args": {"--sync-period": "1m"}}]}' in row["seen"]
+
+
+@pytest.mark.thorough
+def test_doctor_patches_the_provider_of_turtles_without_setting_the_flag_twice(cli: Run, cluster: Installation) -> None:
+    core = cluster.the("Deployment", CORE)
+    container(core)["args"] = ["--sync-period=5m"]
+    owner = {"apiVersion": "turtles-capi.cattle.io/v1alpha1", "kind": "CAPIProvider", "name": "cluster-api"}
+    core["metadata"]["ownerReferences"] = [owner]
+    (row,) = warnings(cli)
+    *command, patch = shlex.split(row["next"])
+    assert "capiproviders.turtles-capi.cattle.io" in command
+    assert json.loads(patch)["spec"]["manager"] == {"syncPeriod": "1m", "additionalArgs": {"--sync-period": None}}
 
 
 @pytest.mark.thorough
