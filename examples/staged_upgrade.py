@@ -10,7 +10,7 @@ docs/python.md#a-commit-that-undoes-itself has the setup.
 
 from hera.workflows import DAG, Env, Parameter, Resource, Script, SecretEnv, Task, WorkflowTemplate, models, script
 
-from workflows import Site, rollout
+from workflows import Site, pod_settings, rollout
 
 site = Site.load("rollout.yaml")
 COMMIT = "{{workflow.parameters.commit}}"
@@ -30,7 +30,7 @@ synced = Resource(
 )
 
 
-@script(image=site.image.reference, env=[Env(name="URL", value="{{workflow.parameters.url}}")])
+@script(image=site.image.reference, timeout="10m", env=[Env(name="URL", value="{{workflow.parameters.url}}")])
 def smoke_test() -> None:
     import os
     from urllib.request import urlopen
@@ -38,7 +38,9 @@ def smoke_test() -> None:
     urlopen(os.environ["URL"], timeout=30)
 
 
-@script(image=site.image.reference, env=[Env(name="SINCE", value="{{workflow.creationTimestamp.RFC3339}}")])
+@script(
+    image=site.image.reference, timeout="10m", env=[Env(name="SINCE", value="{{workflow.creationTimestamp.RFC3339}}")]
+)
 def first_machine_failed() -> None:
     import os
     from datetime import datetime
@@ -59,6 +61,7 @@ revert = Script(
     name="revert",
     image="docker.io/alpine/git",  # any image with git and sh; pin it
     command=["sh", "-eu"],
+    timeout="10m",
     env=[
         Env(name="COMMIT", value=COMMIT),
         Env(name="PREVIOUS", value="{{workflow.parameters.previous}}"),
@@ -90,6 +93,7 @@ with WorkflowTemplate(
     entrypoint="upgrade",
     arguments=[Parameter(name="commit"), Parameter(name="previous"), Parameter(name="url")],
     service_account_name="capi-rollout-guards",
+    **pod_settings(site),
 ) as template, DAG(name="upgrade"):  # fmt: skip
     wait_for_sync("staging-synced", "staging", COMMIT)
     rollout(site, "staging", depends="staging-synced")

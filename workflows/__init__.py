@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from workflows.library.drill import DrillResult, drill
     from workflows.library.hook_runs import HookResult, run_hook
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template, step
-    from workflows.library.own_workflows import mutex, rollout
+    from workflows.library.own_workflows import mutex, pod_settings, rollout
     from workflows.library.runs import (
         MaybeSubmitted,
         Run,
@@ -51,6 +51,7 @@ __all__ = [
     "hera_workflow",
     "hera_workflow_template",
     "mutex",
+    "pod_settings",
     "rollout",
     "run_hook",
     "step",
@@ -79,6 +80,7 @@ _PLACES = {
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),
     "hera_workflow_template": ("workflows.library.objects", "hera_workflow_template"),
     "mutex": ("workflows.library.own_workflows", "mutex"),
+    "pod_settings": ("workflows.library.own_workflows", "pod_settings"),
     "rollout": ("workflows.library.own_workflows", "rollout"),
     "run_hook": ("workflows.library.hook_runs", "run_hook"),
     "step": ("workflows.library.objects", "step"),

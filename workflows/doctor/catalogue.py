@@ -246,6 +246,13 @@ CHECKS = (
         gate.if_enforced(scheduling.self_managed),
         is_prerequisite=True,
     ),
+    Check(
+        "pull-secrets",
+        "each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
+        "kubectl get secrets -A",
+        installed.pull_secrets,
+        is_prerequisite=True,
+    ),
     Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", installed.image, settles=True),
     Check(
         "trigger",

@@ -232,6 +232,8 @@ def _run_objects(site: Site) -> Iterator[Place]:
         yield SECRET, argo, site.remediation.talos_secret
     for name in site.notify_secrets:
         yield SECRET, argo, name
+    for secret in site.pod_template.image_pull_secrets:
+        yield SECRET, argo, secret.name
 
 
 def _controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[tuple[Kind, str, str]]:

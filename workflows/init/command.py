@@ -41,6 +41,10 @@ StepImage = Annotated[
     str | None,
     typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
 ]
+PullSecrets = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAME", help="Pull Secret of a private registry, in the runs' namespace. Repeatable."),
+]
 
 
 @reported
@@ -64,6 +68,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         typer.Option(metavar="NAME", help="With --machines: the controlPlaneProvider. [default: talos]"),
     ] = None,
     image: StepImage = None,
+    image_pull_secret: PullSecrets = None,
     install_crd: Annotated[
         bool, typer.Option("--install-crd", help="Create the RolloutPermit CRD, so that one kubectl apply is enough.")
     ] = False,
@@ -75,6 +80,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     from workflows.doctor import collect, prerequisites
     from workflows.doctor.checks import sync_period
     from workflows.init import config_file, found, register, text
+    from workflows.init.image import pull_secrets
 
     if machines is not None and install_crd:
         raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
@@ -88,11 +94,12 @@ def init(  # noqa: PLR0913 - a parameter is a flag
         )
     else:
         warn(no_effect("with --machines, which works offline", kubeconfig=kubeconfig, context=context))
+    secrets = pull_secrets(image_pull_secret)
     step_image, upgrades = _image(image), ""
     if machines is not None:
         runs, chosen = found.Runs(namespace or ARGO_NAMESPACE), [_given(cluster, cluster_namespace, machines, provider)]
         bundle = False
-        config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle))
+        config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle, pull_secrets=secrets))
     else:
         with management_cluster(kubeconfig, context, OFFLINE) as client:
             controllers = found.deployments(client)
@@ -101,7 +108,8 @@ def init(  # noqa: PLR0913 - a parameter is a flag
             bundle = install_crd or register.is_established(client)
             then = (lambda: register.install(client)) if install_crd else None
             period = sync_period.detect(controllers, (each.provider for each in chosen if each.enforce))
-            config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle, sync_period=period), then)
+            content = text.site(runs, chosen, step_image, bundle=bundle, sync_period=period, pull_secrets=secrets)
+            config_file.write(site, content, then)
             written = load_site(site)
             if too_old := prerequisites.unmet(collect.read(client, written)).upgrades:
                 again = f"Delete {site}, and repeat this command: it gates a cluster only if the provider allows that."

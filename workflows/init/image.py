@@ -6,6 +6,7 @@ from pathlib import Path
 from guards import __version__
 from guards.exits import Exit
 from workflows.site import Image
+from workflows.site.forms import OBJECT_NAME
 from workflows.site.installation import PLACEHOLDER
 from workflows.terminal.problem import Problem
 
@@ -29,3 +30,11 @@ def parse(reference: str) -> Image:
     except ValueError as error:
         expected = f"REGISTRY/NAME:TAG[@DIGEST], such as {EXAMPLE}"
         raise Problem(Exit.USAGE, f"--image is {reference!r}, expected {expected}") from error
+
+
+def pull_secrets(names: list[str] | None) -> tuple[str, ...]:
+    """Return the distinct values of --image-pull-secret."""
+    for name in names or ():
+        if not re.fullmatch(OBJECT_NAME, name):
+            raise Problem(Exit.USAGE, f"--image-pull-secret is {name!r}, expected a Secret's name without a namespace")
+    return tuple(dict.fromkeys(names or ()))

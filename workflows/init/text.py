@@ -26,7 +26,7 @@ image:                       # the step image, which the pods of a run use: docs
   name: {image.name}
   tag: "{image.tag}"
   {digest}
-
+{pull_secrets}
 enforce: true                # hold each machine until a run permits its removal: docs/how-it-works.md
 protect: {protect:<19} # reject deleting a Cluster or a pool, and limit scale-downs: docs/gitops.md#protect-pools
 tryHooks: true               # prove that every hook can start before the first machine goes: docs/hooks.md
@@ -52,6 +52,10 @@ events:
   eventBus: {bus:<16} # a name in argo.namespace, or a name and a namespace
 """
 HOSTS = "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
+PULL_SECRETS = """\
+podTemplate:
+  imagePullSecrets: {}  # in argo.namespace
+"""
 REBOOTS = """\
 hosts:
   rebootFreed: false         # true: reboot a freed host without a BMC, so that Sidero wipes it: docs/hosts.md
@@ -59,13 +63,21 @@ hosts:
 """
 
 
-def site(
-    runs: Runs, clusters: Sequence[Cluster], image: Image, *, bundle: bool, sync_period: timedelta | None = None
+def site(  # noqa: PLR0913 - a parameter is a part of the file
+    runs: Runs,
+    clusters: Sequence[Cluster],
+    image: Image,
+    *,
+    bundle: bool,
+    sync_period: timedelta | None = None,
+    pull_secrets: Sequence[str] = (),
 ) -> str:
     """Return the text of the config file. Names are quoted, because YAML would read `no` or `2024` as another type."""
     bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
     uses_sidero = any(kind.name == "MetalMachine" for cluster in clusters for kind in cluster.machines)
+    secrets = [{"name": name} for name in pull_secrets]
     return FILE.format(
+        pull_secrets=PULL_SECRETS.format(json.dumps(secrets)) if secrets else "",
         reboots=REBOOTS if uses_sidero else "",
         schema=SCHEMA_FILE,
         hosts=HOSTS if bare_metal else "",

@@ -9,7 +9,7 @@ import typer
 from guards.exits import Exit
 from workflows.connect.command import Server, WorkloadContext, WorkloadKubeconfig
 from workflows.doctor.command import coloured
-from workflows.init.command import StepImage
+from workflows.init.command import PullSecrets, StepImage
 from workflows.pause.command import Yes
 from workflows.terminal.console import Output, Problem, emit, reported, say, warn
 from workflows.terminal.no_effect import no_effect
@@ -43,6 +43,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         str | None, typer.Option(metavar="[NAMESPACE/]NAME", help="Include only this Cluster in a new config file.")
     ] = None,
     image: StepImage = None,
+    image_pull_secret: PullSecrets = None,
     workload_kubeconfig: WorkloadKubeconfig = None,
     workload_context: WorkloadContext = None,
     server: Server = None,
@@ -59,7 +60,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     Shows these changes first, and asks. Repeat it after a failure, and after you change rollout.yaml or a hook.
     """
     from workflows.connect.request import workload_access
-    from workflows.init.image import parse
+    from workflows.init.image import parse, pull_secrets
     from workflows.install import access, config, setup, steps
 
     if not site.parent.is_dir():
@@ -68,7 +69,8 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     if not connects:
         warn(no_effect("with --no-connect", server=server))
     step_image = None if image is None else parse(image)
-    asked = config.Asked(site, step_image, cluster, namespace, applies, shortens, (route.kubeconfig, route.context))
+    workload, secrets = (route.kubeconfig, route.context), pull_secrets(image_pull_secret)
+    asked = config.Asked(site, step_image, cluster, namespace, applies, shortens, workload, secrets)
     with management_cluster(kubeconfig, context) as client:
         found = setup.prepare(client, asked, route if connects else None, kubeconfig)
         if found.steps:

@@ -41,6 +41,7 @@ class Asked:
     applies: bool
     shortens_sync_period: bool
     access: Access = (None, None)
+    pull_secrets: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +62,7 @@ def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
     if period and asked.shortens_sync_period and any(each.enforce for each in clusters):
         period = min(period, parse_duration(sync_period.RECOMMENDED))
     bundle = asked.applies or register.is_established(client)
-    content = text.site(runs, clusters, step_image, bundle=bundle, sync_period=period)
+    content = text.site(runs, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=asked.pull_secrets)
     with TemporaryDirectory() as folder:
         draft = Path(folder, asked.path.name)
         draft.write_text(content, encoding="utf-8")
@@ -113,6 +114,9 @@ def _contradictions(site: Site, asked: Asked) -> Iterator[str]:
         yield f"has the image {site.image.reference}. Next: omit --image, or set {_key(asked.image)}"
     if not asked.image and released and released.name == site.image.name and released.tag != site.image.tag:
         yield f"has the image of release {site.image.tag}, and this is {released.tag}. Next: set {_key(released)}"
+    configured = {secret.name for secret in site.pod_template.image_pull_secrets}
+    for secret in sorted(set(asked.pull_secrets) - configured):
+        yield f'lacks the pull Secret {secret}. Next: add {{name: "{secret}"}} to the list podTemplate.imagePullSecrets'
     names = [name for each in site.clusters for name in (each.name, f"{each.namespace}/{each.name}")]
     if asked.cluster and asked.cluster not in names:
         yield f"does not list the cluster {asked.cluster}. Next: add it to `clusters`, or omit --cluster"

@@ -1,4 +1,4 @@
-"""The parts that users put into their own Workflows: a rollout as a step, and a cluster's mutex."""
+"""The parts that users put into their own Workflows: a rollout as a step, a cluster's mutex, and pod settings."""
 
 import os
 import re
@@ -14,7 +14,7 @@ from guards.parameters import ASKED
 from guards.shared.naming import LOCK_NAMESPACE, SUBMITTER
 from guards.shared.text import described
 from workflows.library.runs import RunError, public_errors, texts_of
-from workflows.manifests import submit_step
+from workflows.manifests import steps, submit_step
 from workflows.site import Site
 from workflows.site.model import as_site
 
@@ -84,6 +84,19 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
         raise RunError(f"{cause}. Next: set enforce: true")
     return models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=key)])
+
+
+def pod_settings(site: Site | str | os.PathLike[str]) -> dict[str, Any]:
+    """Return the keyword arguments with which your Workflow's pods start like those of a run.
+
+    They hold the pull Secrets, node selector, tolerations and priority of `podTemplate`, and a user other than root.
+
+    Args:
+        site: The configuration, or the path of its file.
+    """
+    with public_errors():
+        settings = steps.pod(as_site(site))
+    return {name: value for name, value in settings.items() if value is not None}
 
 
 def _is_expression(text: str) -> bool:

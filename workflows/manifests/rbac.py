@@ -63,9 +63,18 @@ def build(site: Site) -> list[Manifest]:
     accounts = dict.fromkeys(account for _, _, _, holders in granted for account in holders)
     created = [account for account in accounts if account not in users_accounts(site)]
     return [
-        *(manifest("v1", "ServiceAccount", metadata(account, namespace_of(site, account))) for account in created),
+        *(_service_account(site, account) for account in created),
         *(part for grant in granted for part in _role_and_binding(site, *grant)),
     ]
+
+
+def _service_account(site: Site, name: str) -> Manifest:
+    """Kubernetes gives an account's pull Secrets to each pod that names none, such as a step of a user's Workflow."""
+    account = manifest("v1", "ServiceAccount", metadata(name, namespace_of(site, name)))
+    secrets = site.pod_template.image_pull_secrets
+    if secrets and name not in (SENSOR, EVENT_SOURCE):  # those two run the image of Argo Events
+        account["imagePullSecrets"] = [{"name": secret.name} for secret in secrets]
+    return account
 
 
 def namespace_of(site: Site, account: str) -> str:

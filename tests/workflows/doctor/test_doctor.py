@@ -331,7 +331,7 @@ def test_doctor_fails_if_merged_kubeconfigs_have_different_current_contexts(
 
 
 def test_every_doctor_check_has_a_failure_test() -> None:
-    elsewhere = {"context", "clusters", "credentials", "notify", "health-checks", "volumes"}
+    elsewhere = {"pull-secrets", "context", "clusters", "credentials", "notify", "health-checks", "volumes"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
     elsewhere |= {"pod-security"}

@@ -14,7 +14,7 @@ from guards.shared.hooks import PREFIX
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor import collect
 from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import EVERYWHERE, NAMESPACE, POD, SERVICE_ACCOUNT
+from workflows.doctor.kinds import EVERYWHERE, NAMESPACE, POD, SECRET, SERVICE_ACCOUNT
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests import hooks, rbac
 from workflows.manifests.customize_rules import differences
@@ -99,6 +99,24 @@ def _without_images(node: Any) -> Any:
     if isinstance(node, dict):
         return {key: _without_images(value) for key, value in node.items() if key != "image"}
     return [_without_images(each) for each in node] if isinstance(node, list) else node
+
+
+def pull_secrets(facts: Facts) -> Iterator[Row]:
+    namespace, references = facts.site.argo.namespace, facts.site.pod_template.image_pull_secrets
+    login = "--docker-server=HOST --docker-username=USER --docker-password=TOKEN"
+    for reference in references:
+        subject = f"pull Secret {namespace}/{reference.name}"
+        secret = facts.get(SECRET, namespace, reference.name)
+        if secret is None:
+            create = f"kubectl -n {namespace} create secret docker-registry {reference.name} {login}"
+            yield bad(f"{subject} does not exist", create)
+        elif text(secret, "type") not in ("kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"):
+            inspect = f"kubectl -n {namespace} describe secret {reference.name}"
+            yield bad(f"{subject} is ignored, because its type is not kubernetes.io/dockerconfigjson", inspect)
+        else:
+            yield good(f"{subject} exists")
+    if not references:
+        yield good("not needed: podTemplate.imagePullSecrets is empty")
 
 
 def image(facts: Facts) -> Iterator[Row]:
