@@ -1,6 +1,6 @@
 """A row of `doctor`'s output: a check's result, and the command to run if it did not pass."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 
@@ -22,6 +22,15 @@ class Row:
     """
     upgrade: str = ""
     """If a controller is too old: to which release to upgrade it, and how."""
+    cluster: str = ""
+    """The name with which `about` has started `seen`."""
+
+    def about(self, cluster: str) -> "Row":
+        """Return this row for one cluster. The table merges the warnings that differ only in their cluster."""
+        return replace(self, seen=f"{cluster}: {self.seen}", cluster=cluster)
+
+    def without_cluster(self) -> "Row":
+        return replace(self, seen=self.seen.removeprefix(f"{self.cluster}: "), cluster="")
 
 
 def good(seen: str) -> Row:

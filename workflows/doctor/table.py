@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from textwrap import wrap
 from typing import Any
 
+from guards.core.wording import few
 from guards.shared.text import printable
 from workflows.doctor.catalogue import CHECKS, Check
 from workflows.doctor.rows import Mark, Row
@@ -13,6 +14,7 @@ SIGNS = {Mark.GOOD: "✔", Mark.BAD: "✖", Mark.UNKNOWN: "⚠"}
 COLOURS = {Mark.GOOD: "green", Mark.BAD: "red", Mark.UNKNOWN: "yellow"}
 NAMES = max(len(check.name) for check in CHECKS)
 MARGIN = " " * (NAMES + 4)
+NAMED = 6
 LONGEST = 500
 """Maximum characters shown of a row's message, much of which is external text."""
 
@@ -24,7 +26,7 @@ Line = tuple[str, str]
 def lines(findings: Findings, width: int) -> Iterator[Line]:
     """Yield the table's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
     before = ""
-    for check, row in findings:
+    for check, row in distinct(findings):
         name = "" if check.name == before else check.name
         before = check.name
         first, *more = _wrapped(row.seen, width)
@@ -35,6 +37,17 @@ def lines(findings: Findings, width: int) -> Iterator[Line]:
             steps = program.as_typed(next_command(check, row)).split("\n")
             margin = MARGIN[: max(4, width - max(map(len, steps)))]
             yield from ((margin + step, "cyan") for step in steps)
+
+
+def distinct(findings: Findings) -> Iterator[tuple[Check, Row]]:
+    """Yield each row once, with the names of the clusters that it applies to."""
+    clusters_by_row: dict[tuple[Check, Row], list[str]] = {}
+    for check, row in findings:
+        clusters = clusters_by_row.setdefault((check, row.without_cluster()), [])
+        if row.cluster:
+            clusters.append(row.cluster)
+    for (check, row), clusters in clusters_by_row.items():
+        yield check, row.about(few(clusters, NAMED)) if clusters else row
 
 
 def _wrapped(text: str, width: int) -> list[str]:

@@ -44,14 +44,14 @@ def _unsupported(cluster: Object) -> str:
     return registry.unsupported(kind) if kind else "it has no control plane"
 
 
-def workers_only(cluster: Object, *, enforce: bool) -> str:
+def workers_only(cluster: Object, *, enforce: bool) -> tuple[str, str]:
     """Return the note that only a Cluster's workers can be rolled out, because its control-plane
-    kind is unsupported.
+    kind is unsupported, and the note on how to start its runs.
     """
     where = f"{text(cluster, 'metadata', 'namespace')}/{text(cluster, 'metadata', 'name')}"
     submit = f"capi-rollout submit --cluster {where} --scope workers"
     mode = "enforce" if enforce else "watch"
-    return f"workers only, in {mode} mode: {_unsupported(cluster)}. Start runs with: {submit}"
+    return f"workers only, in {mode} mode: {_unsupported(cluster)}", f"start its runs with: {submit}"
 
 
 def gating(
@@ -61,7 +61,7 @@ def gating(
     pool = Subject(adapter.kind.name, text(control_plane, "metadata", "name"), Scope.CONTROL_PLANE, (adapter.provider,))
     running = tuple(controller_of(deployment, adapter) for deployment in controllers)
     gap = gap_of(pool, Evidence(controllers=running, annotations=annotations_of(machines)))
-    against = [f"{pool}: {gap.cause}"] if gap else []
+    against = [f"its {adapter.kind}: {gap.cause}"] if gap else []
     if not has_policies:
         against.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
     if (size := replicas(control_plane, *adapter.replicas_path)) < 3:

@@ -12,6 +12,7 @@ from guards.kube.access import INFRASTRUCTURE, infrastructure_kind
 from workflows.terminal.confirm import is_interactive
 from workflows.terminal.console import Problem, reported, say, warn
 from workflows.terminal.no_effect import no_effect
+from workflows.terminal.notes import merged
 from workflows.terminal.options import (
     ARGO_NAMESPACE,
     SITE,
@@ -114,7 +115,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
             if too_old := prerequisites.unmet(collect.read(client, written)).upgrades:
                 again = f"Delete {site}, and repeat this command: it gates a cluster only if the provider allows that."
                 upgrades = f"Next, before you apply anything, {prerequisites.in_order(written, too_old, again)}"
-    notes = [f"{each}: {note}" for each in chosen for note in each.notes]
+    notes = merged(found.notes_of(chosen))
     for note in filter(None, (*notes, *runs.notes, step_image.placeholder_warning)):
         say(note)
     apply = f" && kubectl apply -k {shlex.quote(str(site.parent / 'overlay/install'))}" if bundle else ""

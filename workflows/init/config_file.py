@@ -12,6 +12,7 @@ from workflows.init.found import Cluster
 from workflows.init.text import SCHEMA_FILE
 from workflows.site import schema
 from workflows.terminal.console import Problem, say
+from workflows.terminal.notes import ClusterNote, merged
 from workflows.terminal.options import load_site
 
 
@@ -21,9 +22,13 @@ def clusters(
     """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
     there = list(found.clusters(client, controllers))
     chosen = [each for each in there if each.machines and wanted in (None, each.name, str(each))]
-    for each in there:
-        if each not in chosen:
-            say(f"{each}: left out: {'not selected by --cluster' if each.machines else each.notes[0]}")
+    left_out = []
+    for cluster in there:
+        if cluster not in chosen:
+            reason = "not selected by --cluster" if cluster.machines else cluster.notes[0]
+            left_out.append(ClusterNote(str(cluster), f"left out: {reason}"))
+    for note in merged(left_out):
+        say(note)
     if not chosen:
         what = f"Cluster {wanted}" if wanted else "Cluster"
         raise Problem(Exit.REFUSED, f"found no supported {what}. Next: check --context and --cluster")

@@ -1,6 +1,6 @@
 """Discovery of the management cluster's Clusters and Argo settings, for the initial config file."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cache
 
@@ -23,6 +23,7 @@ from workflows.init.hosts import notes_on_hosts
 from workflows.site import Site
 from workflows.site.clusters import Exempt
 from workflows.site.installation import Argo, EventBus
+from workflows.terminal.notes import ClusterNote
 
 WORKER_TEMPLATE = ("spec", "template", "spec", "infrastructureRef")
 DEFAULT_NAMESPACE = Argo().namespace
@@ -68,6 +69,12 @@ class Runs:
     bus: EventBus | None = field(default_factory=EventBus)
     """None if there is none that the trigger can use."""
     notes: tuple[str, ...] = ()
+
+
+def notes_of(clusters: Iterable[Cluster]) -> Iterator[ClusterNote]:
+    for cluster in clusters:
+        for note in cluster.notes:
+            yield ClusterNote(str(cluster), note)
 
 
 def deployments(client: Client) -> list[Object]:
@@ -119,7 +126,7 @@ def _cluster(  # noqa: PLR0913 - what `clusters` reads once for all Clusters
         return [edit for each in gated for edit in advice.strategy_edits(item, each, enforce=enforce)]
 
     if adapter is None:
-        notes: tuple[str, ...] = (advice.workers_only(item, enforce=has_policies), *edits(enforce=has_policies))
+        notes: tuple[str, ...] = (*advice.workers_only(item, enforce=has_policies), *edits(enforce=has_policies))
         return Cluster(*key, _machine_kinds(client, templates), has_policies, notes, registry.OTHER)
     templates.insert(0, reference(control_plane, *adapter.infrastructure_path))
     found = provider_deployments(adapter, controllers, key[0])

@@ -13,6 +13,7 @@ from workflows.init.found import Cluster
 from workflows.terminal.problem import Problem
 
 AT_ONCE = 16
+UNREAD = "the workload cluster could not be read. `connect` will look for its storage, or say why it cannot"
 Access = tuple[str | None, str | None]
 """The operator's kubeconfig and context of the workload cluster, in place of Cluster API's kubeconfig."""
 
@@ -29,7 +30,6 @@ def _looked_at(management: Client, access: Access, cluster: Cluster) -> Cluster:
     try:
         with Workload(management, cluster.namespace, cluster.name).opened(*access) as client:
             found = detect(client)
-    except (KubeError, Problem) as error:
-        cause = str(error).partition(". Next: ")[0]
-        return replace(cluster, notes=(*cluster.notes, f"`connect` will look for its storage; init cannot: {cause}"))
+    except (KubeError, Problem):
+        return replace(cluster, notes=(*cluster.notes, UNREAD))
     return replace(cluster, storage=found.systems, notes=(*cluster.notes, *found.notes(held=True)))

@@ -15,6 +15,7 @@ from workflows.connect.workload import Workload
 from workflows.install.steps import Step
 from workflows.site import Cluster, Site
 from workflows.terminal.console import Problem, say
+from workflows.terminal.notes import ClusterNote
 from workflows.yamls.header import was_exported_by_a_program
 
 
@@ -34,8 +35,10 @@ class Route:
             raise Problem(Exit.USAGE, f"{cause}. Next: {advice}")
 
 
-def connect_step(client: Client, site: Site, root: Path, cluster: Cluster, route: Route) -> tuple[Step, list[str]]:
-    """Return the step that connects a cluster, and the notes on its storage."""
+def connect_step(
+    client: Client, site: Site, root: Path, cluster: Cluster, route: Route
+) -> tuple[Step, list[ClusterNote]]:
+    """Return the step that connects a cluster, with its warnings and the notes on its storage."""
     request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, cluster)
     request = replace(request, may_lack_hooks=was_exported_by_a_program(root))
     found, notes = _examine(client, request, route)
@@ -43,9 +46,11 @@ def connect_step(client: Client, site: Site, root: Path, cluster: Cluster, route
     details += map(str, objects.removals(found.wanted, found.live))
     secrets = ", ".join(f"{request.home}/{each.secret}" for each in request.accounts)
     details.append(f"store each account's kubeconfig on the management cluster: Secret {secrets}")
-    title = f"Give runs their own ServiceAccounts in cluster {cluster.namespace}/{cluster.name}"
-    run = partial(_run, client, request, route, found.warnings, notes, store_only=False)
-    return Step(title, run, tuple(details), tuple(found.warnings)), notes
+    name = f"{cluster.namespace}/{cluster.name}"
+    title = f"Give runs their own ServiceAccounts in cluster {name}"
+    run = partial(_run, client, request, route, found.warnings, [f"{name}: {note}" for note in notes], store_only=False)
+    texts = [*(f"warning: {warning}" for warning in found.warnings), *notes]
+    return Step(title, run, tuple(details)), [ClusterNote(name, text) for text in texts]
 
 
 def disconnect_step(client: Client, site: Site, cluster: Cluster, route: Route, *, store_only: bool) -> Step:
@@ -64,7 +69,7 @@ def _examine(client: Client, request: Request, route: Route) -> tuple[Examined, 
     try:
         with workload.opened(route.kubeconfig, route.context) as inside:
             found = connector.examine(inside, request.accounts, store_only=False)
-            return found, [f"{workload}: {note}" for note in request.storage_notes(inside)]
+            return found, request.storage_notes(inside)
     except (Problem, KubeError) as error:
         say(f"Nothing was changed. To leave cluster {workload} to `capi-rollout connect`, pass --no-connect.")
         raise Problem(error.exit, str(error)) from error

@@ -13,6 +13,7 @@ from workflows.init.command import PullSecrets, StepImage
 from workflows.pause.command import Yes
 from workflows.terminal.console import Output, Problem, emit, reported, say, warn
 from workflows.terminal.no_effect import no_effect
+from workflows.terminal.notes import merged
 from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, load_site, management_cluster
 
 if TYPE_CHECKING:
@@ -76,7 +77,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         if found.steps:
             steps.carry_out(found.steps, found.notes, yes=yes)
         else:
-            say("\n".join([*found.notes, "There is nothing to change."]))
+            say("\n".join([*merged(found.notes), "There is nothing to change."]))
         if applies:
             _check(client, found.site)
     commit = f"commit the files in {site.parent.absolute()}, without a change to machines"

@@ -21,6 +21,7 @@ from workflows.init import config_file, found, image, register, text
 from workflows.init.storage import Access
 from workflows.install.steps import Step
 from workflows.site import Cluster, Image, Site
+from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.options import load_site
 from workflows.terminal.problem import Problem
 
@@ -49,7 +50,7 @@ class Config:
     site: Site
     steps: tuple[Step, ...]
     """The step that writes the file, if it is new."""
-    notes: tuple[str, ...]
+    notes: tuple[Note, ...]
 
 
 def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
@@ -69,8 +70,7 @@ def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
         site = load_site(draft, for_export=True)
     write = partial(config_file.write, asked.path, content)
     step = Step(f"Write {asked.path}", write, tuple(_described(read(client, site))))
-    notes = [f"{each}: {note}" for each in clusters for note in each.notes]
-    return Config(site, (step,), (*notes, *runs.notes))
+    return Config(site, (step,), (*found.notes_of(clusters), *runs.notes))
 
 
 def _described(facts: Facts) -> Iterator[str]:
@@ -99,12 +99,12 @@ def existing(client: Client, controllers: list[Object], asked: Asked) -> Config:
     if contradiction := next(_contradictions(site, asked), None):
         raise Problem(Exit.USAGE, f"{asked.path} {contradiction}")
     listed = {(each.namespace, each.name) for each in site.clusters}
-    notes = [f"{asked.path}: {line}" for line in _described(read(client, site))]
+    notes: list[Note] = [f"{asked.path}: {line}" for line in _described(read(client, site))]
     for each in found.clusters(client, controllers, site):
         if (each.namespace, each.name) in listed:
-            notes += (f"{each}: {note}" for note in each.notes)
+            notes += found.notes_of([each])
         else:
-            notes.append(f"{each}: left out: {asked.path} does not list it")
+            notes.append(ClusterNote(str(each), f"left out: {asked.path} does not list it"))
     return Config(site, (), tuple(notes))
 
 

@@ -22,6 +22,7 @@ from workflows.install import access, config, gates, manifests, sync_period
 from workflows.install.steps import Step
 from workflows.manifests.metadata import PART_OF
 from workflows.site import Site
+from workflows.terminal.notes import Note
 from workflows.terminal.problem import Problem
 
 ARGO = f"https://github.com/argoproj/argo-workflows/releases/download/v{dotted(ARGO_RELEASES[-1])}/install.yaml"
@@ -37,7 +38,7 @@ STARTUP, PAUSE = timedelta(minutes=2), 3
 class Setup:
     site: Site
     steps: list[Step]
-    notes: list[str]
+    notes: list[Note]
 
 
 def prepare(client: Client, asked: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:

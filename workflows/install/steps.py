@@ -7,6 +7,7 @@ from textwrap import wrap
 from guards.kube.errors import KubeError
 from workflows.terminal.confirm import confirm
 from workflows.terminal.console import Problem, say
+from workflows.terminal.notes import Note, merged
 
 WIDTH = 116
 
@@ -16,20 +17,17 @@ class Step:
     title: str
     run: Callable[[], None]
     details: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
 
 
-def carry_out(steps: Sequence[Step], notes: Iterable[str], *, yes: bool) -> None:
+def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> None:
     """Show the steps and then the notes, ask, and run the steps in order."""
     say("\nThis will:")
     for number, step in enumerate(steps, 1):
         say(f"{number}. {step.title}", bold=True)
         for detail in step.details:
             _indented(detail)
-        for warning in step.warnings:
-            _indented(f"warning: {warning}")
     say("")
-    for note in dict.fromkeys(notes):
+    for note in merged(notes):
         say(note)
     confirm(yes=yes)
     for number, step in enumerate(steps, 1):

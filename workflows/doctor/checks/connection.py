@@ -16,7 +16,7 @@ def _rows(access: Access, *, enforced: bool) -> Iterator[Row]:
     cluster = f"{access.cluster.namespace}/{access.cluster.name}"
     connect = f"capi-rollout connect --cluster {cluster}"
     if enforced and access.unknown:
-        yield unknown(f"{cluster}: could not be checked: {access.unknown}")
+        yield unknown(f"could not be checked: {access.unknown}").about(cluster)
     elif enforced and not access.connected:
         yield unknown(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
     for each in access.reviews:

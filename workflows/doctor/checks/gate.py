@@ -53,7 +53,7 @@ def if_enforced(*checks: ClusterCheck) -> Callable[[Facts], Iterator[Row]]:
                 try:
                     yield from check(facts, cluster)
                 except KubeError as error:
-                    yield unknown(f"{_name(cluster)}: could not be checked: {error}")
+                    yield unknown(f"could not be checked: {error}").about(_name(cluster))
 
     return find
 

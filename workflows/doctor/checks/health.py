@@ -13,9 +13,10 @@ MARKS = {State.PASSING: Mark.GOOD, State.FAILING: Mark.BAD, State.UNKNOWN: Mark.
 
 def checks(facts: Facts) -> Iterator[Row]:
     for each in facts.health_checks:
-        yield Row(MARKS[each.outcome.state], f"{each.namespace}/{each.cluster}: {each.text}")
+        cluster = f"{each.namespace}/{each.cluster}"
+        yield Row(MARKS[each.outcome.state], each.text).about(cluster)
         if isinstance(source := each.check.source, PrometheusCheck) and re.search(r"\bALERTS\b", source.query):
             seen = f"check {each.check} queries ALERTS, so it can pass while an alert is pending or its rule is missing"
-            yield unknown(f"{each.namespace}/{each.cluster}: {seen}; query the alert's metric (docs/checks.md)")
+            yield unknown(f"{seen}; query the alert's metric (docs/checks.md)").about(cluster)
     if not facts.health_checks:
         yield good("not needed: no checks are configured")

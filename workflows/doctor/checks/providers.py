@@ -129,10 +129,10 @@ def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     if cluster.exempt.control_plane:
         yield good(f"{where}: not needed, its control plane is exempt")
     elif gap := control_plane_gap(facts, cluster, applied=True):
-        yield Row(Mark.BAD if gap.is_fault else Mark.UNKNOWN, f"{where}: {gap}", gap.fix, gap.upgrade)
+        yield Row(Mark.BAD if gap.is_fault else Mark.UNKNOWN, str(gap), gap.fix, gap.upgrade).about(where)
     elif adapter:
         rows = [*controller_rows(adapter, _running(facts, cluster, adapter)), *_applied_account(facts, cluster)]
-        yield from (replace(row, seen=f"{where}: {row.seen}") for row in rows)
+        yield from (row.about(where) for row in rows)
 
 
 def _applied_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
@@ -152,7 +152,8 @@ def of_watched_clusters(facts: Facts) -> Iterator[Row]:
             pool = Subject(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
             gap = gap_of(pool, Evidence(controllers=_running(facts, cluster, adapter)))
             if gap and gap.upgrade:
-                yield Row(Mark.UNKNOWN, f"{cluster.namespace}/{cluster.name}: {pool} {gap.cause}", gap.fix, gap.upgrade)
+                row = Row(Mark.UNKNOWN, f"{pool} {gap.cause}", gap.fix, gap.upgrade)
+                yield row.about(f"{cluster.namespace}/{cluster.name}")
 
 
 def _running(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:

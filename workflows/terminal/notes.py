@@ -1,0 +1,24 @@
+"""Notes for the operator, of which each is printed once, however many clusters it applies to."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterNote:
+    cluster: str
+    text: str
+
+
+Note = str | ClusterNote
+
+
+def merged(notes: Iterable[Note]) -> list[str]:
+    """Return each distinct note in its first place, after the names of all its clusters."""
+    clusters_by_text: dict[str, list[str]] = {}
+    for note in dict.fromkeys(notes):
+        if isinstance(note, ClusterNote):
+            clusters_by_text.setdefault(note.text, []).append(note.cluster)
+        else:
+            clusters_by_text.setdefault(note, [])
+    return [f"{', '.join(clusters)}: {text}" if clusters else text for text, clusters in clusters_by_text.items()]
