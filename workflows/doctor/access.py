@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -41,6 +42,17 @@ class Access:
 def review(client: Client, site: Site) -> tuple[Access, ...]:
     with ThreadPoolExecutor(AT_ONCE) as threads:
         return tuple(threads.map(partial(_access, secrets_in(client, site.argo.namespace), site), site.clusters))
+
+
+def unconnected(client: Client, site: Site) -> list[Cluster]:
+    """Return the enforced clusters that are known to lack a kubeconfig which their runs need."""
+    secrets, clusters = secrets_in(client, site.argo.namespace), []
+    for cluster in site.enforced:
+        key = talosconfig_key(cluster.namespace, cluster.name)
+        with suppress(KubeError):  # the check `connection` reports unreadable Secrets
+            if not all(secrets(account.secret, key) for account in _needed(site, cluster, connected=False)):
+                clusters.append(cluster)
+    return clusters
 
 
 def _access(secrets: Secrets, site: Site, cluster: Cluster) -> Access:

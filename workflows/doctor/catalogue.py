@@ -62,6 +62,8 @@ class Check:
     """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
     is_prerequisite: bool = False
     """Whether it concerns what must be there before an installation. It may only use what `collect.read` returns."""
+    beforehand: Callable[[Facts], Iterator[Row]] | None = None
+    """The part of `find` that is a prerequisite, if the rest concerns the installed objects."""
 
 
 def _accounts(facts: Facts) -> Iterator[Row]:
@@ -90,6 +92,7 @@ def _gate_provider(facts: Facts) -> Iterator[Row]:
     yield from of_watched
 
 
+NOTHING_TO_CHECK = unknown("found nothing to check")
 _DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 CHECKS = (
@@ -98,6 +101,7 @@ CHECKS = (
         "every program uses the context that kubectl uses",
         "kubectl config get-contexts",
         around.context,
+        is_prerequisite=True,
     ),
     Check(
         "clusters",
@@ -191,6 +195,7 @@ CHECKS = (
         "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts",
         f"kubectl get {WORKFLOW_TEMPLATES} -A",
         _template,
+        beforehand=referenced.templates,
     ),
     Check(
         "admission-gate",
@@ -212,6 +217,7 @@ CHECKS = (
         "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool",
         "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         protection.pools,
+        beforehand=protection.prerequisites,
         settles=True,
     ),
     Check(
@@ -225,6 +231,7 @@ CHECKS = (
         "a cluster in watch mode has no binding",
         "kubectl get validatingadmissionpolicybindings",
         gate.leftovers,
+        is_prerequisite=True,
     ),
     Check(
         "sync-period",
@@ -273,6 +280,7 @@ CHECKS = (
         "with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
         "kubectl get secrets -A",
         around.credentials,
+        is_prerequisite=True,
     ),
     Check(
         "connection",
@@ -291,6 +299,7 @@ CHECKS = (
         "the Secrets of each hook exist, and its claims are bound",
         "kubectl get secrets,persistentvolumeclaims -A",
         hooks.claims_and_secrets,
+        is_prerequisite=True,
     ),
     Check(
         "health-checks",
@@ -298,12 +307,19 @@ CHECKS = (
         "capi-rollout plan",
         health.checks,
     ),
-    Check("notify", "with notify: each notification Secret has a URL", "kubectl get secrets -A", around.receivers),
+    Check(
+        "notify",
+        "with notify: each notification Secret has a URL",
+        "kubectl get secrets -A",
+        around.receivers,
+        is_prerequisite=True,
+    ),
     Check(
         "runs",
         "no stalled or suspended run blocks the next one",
         f"kubectl get {WORKFLOWS},leases -A",
         around.runs,
+        is_prerequisite=True,
     ),
 )
 
@@ -317,4 +333,4 @@ def examine(facts: Facts, checks: Iterable[Check] = CHECKS) -> Iterator[tuple[Ch
             found = [bad(str(error))]
         except KubeError as error:
             found = [unknown(f"could not be checked: {error}")]
-        yield from ((check, row) for row in found or [unknown("found nothing to check")])
+        yield from ((check, row) for row in found or [NOTHING_TO_CHECK])

@@ -90,8 +90,11 @@ def look(client: Client, site: Site) -> Facts:
     )
 
 
-def read(client: Client, site: Site) -> Facts:
-    """Return only the stored objects: no permission is reviewed, no write tried and no workload cluster contacted."""
+def read(client: Client, site: Site, template: Object | None = None) -> Facts:
+    """Return only the stored objects: no permission is reviewed, no write tried and no workload cluster contacted.
+
+    `template` is a WorkflowTemplate that is about to be applied. It takes the place of the stored one.
+    """
     client.served_version(LEASE)
     clusters = {
         (CLUSTER, each.namespace, each.name): _answer(partial(client.get, CLUSTER, each.namespace, each.name))
@@ -106,6 +109,8 @@ def read(client: Client, site: Site) -> Facts:
         return {place: _answer(partial(client.get, *place)) for place in dict.fromkeys(places)}
 
     single = clusters | fetched((*_single(site), *_controller_config_maps(many[DEPLOYMENT, EVERYWHERE])))
+    if template:
+        single[WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE] = template
     needs = [need for _, need in hook_needs(site, single)]
     single |= fetched((need.kind, site.argo.namespace, need.name) for need in needs)
     if any(need.kind is CLAIM for need in needs):

@@ -55,6 +55,8 @@ class Facts:
         return tuple(dict.fromkeys(filter(None, map(self.site.adapter_of, self.site.clusters))))
 
     access: tuple[Access, ...] = ()
+    awaited_secrets: frozenset[str] = frozenset()
+    """During an installation, the Secrets that `connect` has yet to write."""
     volumes: Mapping[str, Survey | str] = field(default_factory=dict)
     """By NAMESPACE/NAME, the volumes that nothing accounts for, or why they could not be read."""
     health_checks: tuple[Tried, ...] = ()

@@ -1,14 +1,17 @@
 """What the management cluster lacks before anything is installed, for `init` and `install`."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from guards.shared.cli_hints import cli_hint
-from workflows.doctor.catalogue import CHECKS, examine
+from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, examine
 from workflows.doctor.checks import trigger
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Mark
-from workflows.doctor.table import next_command
+from workflows.doctor.table import distinct, next_command
 from workflows.site import Site
+
+_IN_THE_NOTES = ("clusters", "gate-provider")
+"""The checks whose doubts are already among the notes on each cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,17 +21,20 @@ class Unmet:
     is_unsupported: bool
     """Whether the config file cannot work without those upgrades. Watch mode works with a provider that is too old."""
     warnings: tuple[str, ...]
-    """The other failed checks. The manifests that are about to be applied may fix them."""
+    """The other checks that do not pass. The manifests that are about to be applied may fix them."""
 
 
 def unmet(facts: Facts) -> Unmet:
     upgrades, warnings, is_unsupported = [], [], False
     prerequisites = [check for check in CHECKS if check.is_prerequisite]
-    for check, row in examine(facts, prerequisites):
+    prerequisites += [replace(check, find=check.beforehand) for check in CHECKS if check.beforehand]
+    for check, row in distinct(examine(facts, prerequisites)):
+        if row.mark is Mark.GOOD or row == NOTHING_TO_CHECK:
+            continue
         if row.upgrade:
             upgrades.append(row.upgrade)
             is_unsupported |= row.mark is Mark.BAD
-        elif row.mark is Mark.BAD:
+        elif row.mark is Mark.BAD or check.name not in _IN_THE_NOTES:
             warnings.append(f"warning: {row.seen} [{check.name}]. Next: {next_command(check, row)}")
     if trigger.lacks_its_bus(facts):
         bus = f"EventBus {facts.site.trigger_namespace}/{facts.site.events.event_bus.name}"

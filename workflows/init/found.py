@@ -92,7 +92,7 @@ def clusters(client: Client, controllers: list[Object], site: Site | None = None
     """
     exempt = {(each.namespace, each.name): each.exempt for each in site.clusters} if site else {}
     listed = cache(lambda kind: client.list(kind, EVERYWHERE, "", dict))
-    has_policies = _serves(client, POLICY)
+    has_policies = can_gate(client)
     reboots_hosts = site is not None and site.hosts.reboot_freed
     for each in listed(CLUSTER):
         key = _key(each, text(each, "metadata", "name"))
@@ -158,6 +158,10 @@ def has_argo(client: Client) -> bool:
     return _serves(client, WORKFLOW)
 
 
+def can_gate(client: Client) -> bool:
+    return _serves(client, POLICY)
+
+
 def runs(client: Client, controllers: list[Object], namespace: str | None) -> Runs:
     """Detect the namespace, Argo instance ID and EventBus that runs should use.
 
@@ -170,8 +174,10 @@ def runs(client: Client, controllers: list[Object], namespace: str | None) -> Ru
     elif len(serving) != 1:
         notes.append(f"{len(serving)} workflow controllers found: check argo.namespace and argo.instanceID.")
     managed, instance_id, home = serving.pop() if len(serving) == 1 else ("", "", "")
-    namespace = namespace or managed or (home if home and _lacks(client, DEFAULT_NAMESPACE) else DEFAULT_NAMESPACE)
-    if _lacks(client, namespace):
+    namespace = (
+        namespace or managed or (home if home and lacks_namespace(client, DEFAULT_NAMESPACE) else DEFAULT_NAMESPACE)
+    )
+    if lacks_namespace(client, namespace):
         notes.append(f"Namespace {namespace} does not exist. Next: kubectl create namespace {namespace}")
     bus, note = event_bus.detect(client, controllers, namespace)
     if note:
@@ -210,7 +216,7 @@ def _serves(client: Client, kind: Kind) -> bool:
     return True
 
 
-def _lacks(client: Client, namespace: str) -> bool:
+def lacks_namespace(client: Client, namespace: str) -> bool:
     try:
         client.get(NAMESPACE, EVERYWHERE, namespace)
     except (NotFound, Forbidden) as error:

@@ -1,6 +1,7 @@
 """The `install` and `uninstall` commands."""
 
 import shlex
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -18,7 +19,7 @@ from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, loa
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client
-    from workflows.site import Site
+    from workflows.install.setup import Setup
 
 INSTALL_EXAMPLES = """\b
 examples:
@@ -79,25 +80,32 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         else:
             say("\n".join([*merged(found.notes), "There is nothing to change."]))
         if applies:
-            _check(client, found.site)
-    commit = f"commit the files in {site.parent.absolute()}, without a change to machines"
-    flag = "" if site == SITE else f" --site {shlex.quote(str(site))}"
+            _check(client, found)
+    say("Installed. Next:" if applies else "Nothing is gated until the manifests are applied. Next:")
+    for number, step in enumerate(_next_steps(found, site, applies=applies), 1):
+        say(f"  {number}. {step}")
+
+
+def _next_steps(installed: "Setup", path: Path, *, applies: bool) -> Iterator[str]:
+    flag = "" if path == SITE else f" --site {shlex.quote(str(path))}"
+    for cluster in installed.to_connect:
+        yield f"Connect the cluster: capi-rollout connect{flag} --cluster {cluster.namespace}/{cluster.name}"
     if applies:
-        first = found.site.clusters[0]
+        first = installed.site.clusters[0]
         drill = f"capi-rollout drill{flag} --cluster {first.namespace}/{first.name}"
-        say(f"Installed. Next:\n  1. Try it in real pods, which replaces nothing: {drill}\n  2. Then {commit}.")
-    else:
-        doctor = f"capi-rollout doctor{flag}"
-        say(f"Nothing is gated until the manifests are applied. Next: {commit}; after the sync, {doctor}")
+        yield f"Try it in real pods, which replaces nothing: {drill}"
+    yield f"Commit the files in {path.parent.absolute()}, without a change to machines."
+    if not applies:
+        yield f"After the sync, check the installation: capi-rollout doctor{flag}"
 
 
-def _check(client: "Client", site: "Site") -> None:
+def _check(client: "Client", installed: "Setup") -> None:
     from workflows.doctor.rows import Mark
     from workflows.doctor.table import marked, summary
     from workflows.install import setup
 
     say("Checking the installation, which may take a minute to start")
-    findings = setup.check(client, site)
+    findings = setup.check(client, installed.site, installed.to_connect)
     if to_read := [(check, row) for check, row in findings if row.mark is not Mark.GOOD]:
         emit(None, Output.TABLE, table=coloured(to_read), name="")
     say(summary(findings))

@@ -1,12 +1,13 @@
 """The steps that export the manifests and apply them."""
 
+import re
 import shlex
 import shutil
 import subprocess
 from functools import partial
 from pathlib import Path
 
-from guards.core.wording import plural
+from guards.core.wording import few, plural
 from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
@@ -56,11 +57,33 @@ def apply_step(client: Client, facts: Facts, root: Path, kubeconfig: str | None)
         raise Problem(Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply")
     wanted = objects.exported(facts.site)
     missing = [each for each in wanted if not _exists(client, each)]
+    _require_permissions(client, missing)
     details = [f"create {line}" for line in objects.by_kind(missing)]
     if len(missing) < len(wanted):
         details.append(f"bring {plural(len(wanted) - len(missing), 'existing object')} in line with the files")
     run = partial(_apply, client, facts, root / BUNDLE, kubeconfig)
     return Step(f"Apply {root / BUNDLE} to the management cluster", run, tuple(details))
+
+
+def may_create_a_namespace(root: Path) -> bool:
+    """Return whether the user has added a Namespace to the overlay. `export` writes none."""
+    files = (path for path in root.glob("overlay/**/*.y*ml") if path.is_file())
+    return any(re.search(rb"(?m)^kind: *Namespace\b", path.read_bytes()) for path in files)
+
+
+def _require_permissions(client: Client, missing: list[objects.Reference]) -> None:
+    """Refuse an installation of which kubectl could create only a part."""
+    places = []
+    for reference in missing:
+        is_permit = reference.kind == ROLLOUT_PERMIT.name  # its CRD may not exist yet
+        places.append((ROLLOUT_PERMIT if is_permit else objects.kind_of(client, reference), reference.namespace))
+    denied = []
+    for kind, namespace in dict.fromkeys(places):
+        if not client.allowed("create", kind.group, kind.plural, namespace):
+            denied.append(f"{kind.resource} in {namespace}" if namespace else kind.resource)
+    if denied:
+        advice = "use an administrator's --context, or pass --no-apply"
+        raise Problem(Exit.FORBIDDEN, f"you may not create {few(denied)}. Nothing was changed. Next: {advice}")
 
 
 def _exists(client: Client, reference: objects.Reference) -> bool:

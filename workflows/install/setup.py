@@ -1,5 +1,6 @@
 """The steps of `install`, and the check of the result."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
@@ -10,19 +11,21 @@ from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import label
 from guards.shared.naming import WORKFLOW_TEMPLATE
+from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import Check, examine
 from workflows.doctor.checks.programs import ARGO_RELEASES
-from workflows.doctor.collect import look, read
+from workflows.doctor.collect import look, namespaces, read
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Mark, Row
 from workflows.holding.deployments import dotted
 from workflows.init import event_bus, found
-from workflows.install import access, config, gates, manifests, sync_period
+from workflows.install import access, config, gates, manifests, sync_period, unconnected
 from workflows.install.steps import Step
 from workflows.manifests.metadata import PART_OF
-from workflows.site import Site
-from workflows.terminal.notes import Note
+from workflows.site import Cluster, Site
+from workflows.template import build as build_template
+from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.problem import Problem
 
 ARGO = f"https://github.com/argoproj/argo-workflows/releases/download/v{dotted(ARGO_RELEASES[-1])}/install.yaml"
@@ -30,6 +33,10 @@ NO_ARGO = f"""\
 Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:
   kubectl create namespace argo
   kubectl apply --server-side -n argo -f {ARGO}"""
+NO_POLICIES = (
+    "enforce mode needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
+    "Next: upgrade it, or turn off `enforce` in the config file"
+)
 STARTUP, PAUSE = timedelta(minutes=2), 3
 """For how long, and how many seconds apart, to check an installation that is still starting."""
 
@@ -39,6 +46,8 @@ class Setup:
     site: Site
     steps: list[Step]
     notes: list[Note]
+    to_connect: list[Cluster]
+    """The clusters that --no-connect leaves without the access that their runs need."""
 
 
 def prepare(client: Client, asked: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:
@@ -49,12 +58,15 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
     controllers = found.deployments(client)
     chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
     site, root = chosen.site, asked.path.parent
-    facts = read(client, site)
-    of_prerequisites = _require_supported_versions(facts, asked.path)
+    exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
+    facts = read(client, site, build_template(site) if site.has_hooks else None)
+    of_prerequisites = _require_supported_versions(unconnected.postponed(facts, site.enforced), asked.path)
+    if site.enforced and not found.can_gate(client):
+        raise Problem(Exit.REFUSED, NO_POLICIES)
     of_gates = gates.require_safe_apply(client, facts)
+    _require_namespaces(client, site, asked, connects=route is not None)
     _require_own_trigger(client, site)
     of_template = _require_own_template(client, site, asked.path)
-    exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
     steps, notes = (
         [*chosen.steps, *exporting],
         [*chosen.notes, *export_notes, *of_prerequisites, *of_template, *of_gates],
@@ -69,7 +81,20 @@ def prepare(client: Client, asked: config.Asked, route: access.Route | None, kub
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if asked.shortens_sync_period:
         steps += sync_period.shorten_steps(client, controllers, site)
-    return Setup(site, steps, notes)
+    to_connect = [] if route else stored_access.unconnected(client, site)
+    notes += (ClusterNote(name, unconnected.EFFECT) for name in unconnected.names(to_connect))
+    return Setup(site, steps, notes, to_connect)
+
+
+def _require_namespaces(client: Client, site: Site, asked: config.Asked, *, connects: bool) -> None:
+    """Refuse a missing namespace. kubectl would apply the gate, but not the template of the runs that open it."""
+    needed = [site.argo.namespace] if connects and site.enforced else []
+    if asked.applies and not manifests.may_create_a_namespace(asked.path.parent):
+        needed = namespaces(site)
+    for name in needed:
+        if found.lacks_namespace(client, name):
+            cause = f"namespace {name} does not exist. Nothing was changed"
+            raise Problem(Exit.REFUSED, f"{cause}. Next: kubectl create namespace {name}")
 
 
 def _require_supported_versions(facts: Facts, path: Path) -> list[str]:
@@ -113,11 +138,11 @@ def _require_own_trigger(client: Client, site: Site) -> None:
         raise Problem(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
 
 
-def check(client: Client, site: Site) -> list[tuple[Check, Row]]:
+def check(client: Client, site: Site, to_connect: Sequence[Cluster] = ()) -> list[tuple[Check, Row]]:
     """Return what `doctor` finds, once the installation has started."""
     until = client.now() + STARTUP
     while True:
-        findings = list(examine(look(client, site)))
+        findings = list(examine(unconnected.postponed(look(client, site), to_connect)))
         is_starting = any(check.settles and row.mark is Mark.BAD for check, row in findings)
         if not is_starting or client.now() > until:
             return findings

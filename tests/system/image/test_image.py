@@ -118,3 +118,12 @@ def test_image_lock_file_pins_its_dependencies_by_hash_and_omits_those_that_only
 
 def _names(requirements: Iterable[str]) -> set[str]:
     return {re.split(r"[^a-z0-9-]", each.lower())[0] for each in requirements}
+
+
+def test_python_is_started_by_the_loader_of_the_image(tmp_path: Path) -> None:
+    loader = Path("lib", f"{debian.MACHINES[debian.HOST]}-linux-gnu", "ld-linux-any.so.2")
+    (tmp_path / loader).parent.mkdir(parents=True)
+    (tmp_path / loader).touch()
+    (tmp_path / "lib64").mkdir()
+    (tmp_path / "lib64" / loader.name).symlink_to("/" / loader)
+    assert str(tmp_path / loader) in debian.python(tmp_path)

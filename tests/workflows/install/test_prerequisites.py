@@ -1,13 +1,16 @@
 """`install` and `init` report what they can know beforehand before they ask or change anything."""
 
 import json
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
 from guards.exits import Exit
+from tests.support.cli.fakeapi import status
 from tests.support.cli.fixtures import Run
 from tests.support.cli.installation import Installation
+from workflows.install import manifests, objects
 from workflows.site import load
 
 pytestmark = pytest.mark.thorough
@@ -85,7 +88,7 @@ def test_gate_is_not_installed_for_an_old_provider(run: Run, install: Run, clust
 
 def test_other_failed_checks_are_shown_before_the_question(run: Run, install: Run, cluster: Installation) -> None:
     assert run("init", *IMAGE).exit_code == 0
-    assert "warning: " not in install("--no-apply").stderr
+    assert "[pod-security]" not in install("--no-apply").stderr
     cluster.remove("EventBus", "default")
     cluster.the("Namespace", "argo")["metadata"]["labels"] = {"pod-security.kubernetes.io/enforce": "restricted"}
     result = install("--no-apply")
@@ -103,3 +106,74 @@ def test_kustomization_that_moves_the_permit_is_refused(install: Run, applies: s
     assert result.exit_code == Exit.REFUSED
     assert "moves RolloutPermit default/" in result.stderr
     assert not Path("rollout.yaml").exists()
+
+
+HOOKS = """\
+hooks:
+  beforeRollout:
+    - {name: shared, templateRef: {name: absent, template: main}}
+    - name: backup
+      workloadRules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+      container:
+        image: registry.test/backup:1
+        command: [backup]
+        env: [{name: KEY, valueFrom: {secretKeyRef: {name: bucket, key: key}}}]
+"""
+
+
+def test_needs_of_new_hooks_and_doubts_are_shown_before_the_question(run, install, cluster):
+    run("init", *IMAGE)
+    config = Path("rollout.yaml")
+    config.write_text(config.read_text() + HOOKS)
+    running(cluster, workflow="9.0.0")
+    output = install("--no-apply").stderr
+    assert "Secret argo/bucket does not exist" in output
+    assert output.count("[hooks]") == 1, "`connect` writes the hook's other Secret"
+    assert "WorkflowTemplate absent does not exist" in output
+    assert "9.0.0" in output
+    assert "set clusterApiUser" in output
+
+
+def test_gate_is_not_exported_for_an_old_kubernetes(run, install, cluster):
+    run("init", *IMAGE)
+    cluster.replies["/apis/admissionregistration.k8s.io"] = status(404, "not found")
+    assert "Kubernetes 1.30 or newer on the management cluster. Nothing" in install("--no-apply", "--yes").stderr
+    assert not Path("overlay").exists()
+
+
+@pytest.fixture
+def kubectl(cluster, monkeypatch):
+    """Let `install` apply its manifests to the fake API server, which serves only some of their kinds."""
+    account = objects.Reference("v1", "ServiceAccount", "argo", "capi-rollout")
+    monkeypatch.setattr(objects, "exported", lambda _: [account])
+    monkeypatch.setattr(manifests.shutil, "which", {"kubectl": "kubectl"}.get)
+    monkeypatch.setattr(manifests, "_apply", lambda *_: cluster.apply(load("rollout.yaml")))
+    cluster.the("Deployment", "capi")["spec"]["template"]["spec"]["serviceAccountName"] = "capi-manager"
+    review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "status": {"allowed": True}}
+    cluster.replies["/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"] = 201, review
+    return review["status"]
+
+
+def test_missing_namespace_is_refused_unless_the_overlay_creates_it(install, kubectl):
+    assert install("--namespace", "runs", "--yes").exit_code == Exit.REFUSED
+    assert not Path("rollout.yaml").exists()
+    Path("overlay").mkdir()
+    Path("overlay/namespace.yaml").write_text("kind: Namespace\n")
+    assert "This will:" in install("--namespace", "runs").stderr
+
+
+def test_missing_permission_is_refused(install, kubectl):
+    kubectl["allowed"] = False
+    assert "may not create serviceaccounts in argo" in install("--yes").stderr
+    assert not Path("rollout.yaml").exists()
+
+
+def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, install, kubectl, monkeypatch):
+    monkeypatch.setattr("workflows.install.setup.STARTUP", timedelta(seconds=-1))
+    result = install("--yes")
+    assert result.exit_code == 0, result.output
+    before, _, after = result.stderr.partition("[1/")
+    assert "default/homelab: runs lack access" in before
+    assert " connect --cluster default/homelab" in after
+    assert load("rollout.yaml").preconditions.local_volumes
+    assert run("doctor").exit_code == Exit.REFUSED

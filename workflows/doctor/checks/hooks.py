@@ -21,6 +21,8 @@ def _row(facts: Facts, hook: str, need: Need) -> Row:
     namespace = facts.site.argo.namespace
     subject = f"hook {hook}: {need.kind.name} {namespace}/{need.name}"
     describe = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
+    if need.kind is not CLAIM and need.name in facts.awaited_secrets:
+        return good(f"{subject} is left to `connect`")
     if (found := facts.get(need.kind, namespace, need.name)) is None:
         return bad(f"{subject} does not exist", f"kubectl -n {namespace} get {need.kind.plural}")
     if need.key and need.key not in mapping(found, "data"):

@@ -36,8 +36,14 @@ def pools(facts: Facts) -> Iterator[Row]:
         yield from differences
         for cluster in site.clusters_in(namespace):
             yield from _cluster(facts, cluster, as_exported=not differences)
-            yield from _deletion(facts, cluster)
-            yield from _held_pools(facts, cluster)
+    yield from prerequisites(facts)
+
+
+def prerequisites(facts: Facts) -> Iterator[Row]:
+    site = facts.site
+    for cluster in site.clusters:
+        yield from _deletion(facts, cluster)
+        yield from _held_pools(facts, cluster)
     if any(map(site.protects, site.clusters)):
         yield from _core_controller(facts)
 

@@ -1,0 +1,37 @@
+"""The clusters that `install` has not connected: what that means, and which checks must wait for `connect`.
+
+Their config file keeps its preconditions. Without them, a run could erase a volume that it cannot see.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from workflows.connect.accounts import accounts_of
+from workflows.doctor.facts import Facts
+from workflows.site import Cluster
+
+EFFECT = "runs lack access, so no rollout can finish until you run `capi-rollout connect`"
+
+
+def names(clusters: Sequence[Cluster]) -> list[str]:
+    return [f"{cluster.namespace}/{cluster.name}" for cluster in clusters]
+
+
+def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
+    """Return the facts without those that need access to these clusters."""
+    waiting = names(clusters)
+    secrets: set[str] = set()
+    for cluster in clusters:
+        secrets.update(account.secret for account in accounts_of(facts.site, cluster))
+    return replace(
+        facts,
+        awaited_secrets=frozenset(secrets),
+        access=tuple(
+            replace(access, reviews=(), unknown="it awaits `connect`") if access.cluster in clusters else access
+            for access in facts.access
+        ),
+        health_checks=tuple(
+            tried for tried in facts.health_checks if f"{tried.namespace}/{tried.cluster}" not in waiting
+        ),
+        volumes={name: survey for name, survey in facts.volumes.items() if name not in waiting},
+    )
