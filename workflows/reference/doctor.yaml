@@ -19,6 +19,7 @@ gates: Enable InPlaceUpdates and RuntimeSDK in Cluster API, or turn the former o
 health-checks: Repair what the check reports.
 health-override: See [health-override](#health-override).
 hooks: Create the named Secret or volume.
+pull-secrets: Create the Secret in `argo.namespace` with `kubectl create secret docker-registry`, or correct its name in `podTemplate.imagePullSecrets`.
 image: Run `capi-rollout drill`. If its pod cannot start, check `image` and the pull Secrets.
 last-event: Read the Sensor's log, and submit the missing run.
 namespaces: Create the namespace, or correct its name.

@@ -64,7 +64,7 @@ def test_workers_only_run_fails_when_the_control_plane_exceeds_its_budget() -> N
     assert ended.exit is Exit.REFUSED
     assert ended.sentence.startswith("control-plane: ")
     assert ended.rules & {"G2", "G5"}
-    assert f"taloscontrolplane {CP}" in ended.sentence
+    assert f"taloscontrolplanes.controlplane.cluster.x-k8s.io {CP}" in ended.sentence
 
 
 @pytest.mark.thorough

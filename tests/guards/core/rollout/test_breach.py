@@ -53,8 +53,10 @@ def test_budget_violation_suggests_a_pause_command_for_each_pool_in_rollout() ->
     seen = snapshot(deleting("cp-1"), broken, old("cp-3"), old("w-1"), machine("w-2"), machine("w-3"))
     commands = "\n".join(last([seen], parameters(), CP).commands)
     pause = "kubectl -n default annotate"
-    assert f"{pause} taloscontrolplane homelab-cp cluster.x-k8s.io/paused=true" in commands
-    assert f"{pause} machinedeployment homelab-workers cluster.x-k8s.io/paused=true" in commands
+    assert (
+        f"{pause} taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp cluster.x-k8s.io/paused=true" in commands
+    )
+    assert f"{pause} machinedeployments.cluster.x-k8s.io homelab-workers cluster.x-k8s.io/paused=true" in commands
 
 
 def test_control_plane_step_of_a_whole_cluster_run_fails_if_too_many_workers_are_down() -> None:

@@ -40,7 +40,9 @@ def test_run_fails_and_suggests_pausing_if_a_control_plane_that_the_gate_does_no
     poll = lab.poll(controlPlaneProvider="talos")
     verdict = decide(poll, Scope.CONTROL_PLANE)
     assert (verdict.exit, permitted(poll)) == (Exit.REFUSED, [])
-    assert ["kubeadmcontrolplane homelab-cp" in command for command in verdict.commands] == [True]
+    assert [
+        "kubeadmcontrolplanes.controlplane.cluster.x-k8s.io homelab-cp" in command for command in verdict.commands
+    ] == [True]
 
 
 def test_watch_mode_accepts_a_wrong_control_plane_provider_setting_if_it_can_read_the_control_plane(
