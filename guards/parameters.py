@@ -241,7 +241,8 @@ class Parameters(BaseModel):
     scope: Scope = _knob(Scope.ALL, description="Machines to supervise.")
     max_concurrent_unavailable: Count = _knob(
         "1", ge=1, le=10_000,
-        description="Maximum number of machines per scope that may be unavailable or deleting at the same time.",
+        description="Maximum number of machines per scope that may be unavailable or deleting at the same time. "
+        "A larger value does not speed up one pool, or pools with hooks or storage steps.",
     )  # fmt: skip
     poll_interval: Period = _knob(
         "30s", description="Maximum time between polls. A watch event triggers an earlier poll."

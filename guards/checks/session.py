@@ -3,7 +3,7 @@
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -24,7 +24,7 @@ TOO_MUCH = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
 def session(connection: Connection, seconds: float) -> Iterator[Client]:
     """Yield a client that is closed after `seconds`. A request that this interrupts raises Unreachable."""
     stop = threading.Event()
-    client = Client(connection, LIMITS, stop=stop)
+    client = Client(connection, replace(LIMITS, total=max(LIMITS.total, seconds)), stop=stop)
     timer = threading.Timer(seconds, client.close)
     timer.daemon = True
     timer.start()

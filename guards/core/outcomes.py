@@ -49,7 +49,7 @@ class Probed:
     """
 
     at: datetime | None = None
-    """The time of the poll at which the preconditions were evaluated. None if they have not been evaluated yet."""
+    """The time of the poll at which the preconditions were evaluated or confirmed. None before the first."""
     outcomes: Mapping[Probe, tuple[Outcome, ...]] = field(default_factory=dict)
     """The outcomes of each evaluated probe.
 

@@ -23,11 +23,7 @@ from guards.talos.ports import TalosHosts
 T = TypeVar("T")
 
 SECONDS = 4.0
-"""The total seconds, for all pools together, that one precondition check may spend on requests outside the management
-cluster.
-
-The limit is short because a permit may be granted only while the last poll of the cluster is still recent.
-"""
+"""The total seconds, for all pools together, that an evaluation may spend on looking up images."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,8 @@
 """Probes: every bound volume is accounted for, and no machine has the last copy of some data."""
 
-from collections.abc import Callable, Iterable, Iterator
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import chain
 from typing import TypeVar
 
 from guards.checks.outcome import Unusable
@@ -12,16 +14,17 @@ from guards.core.model import Machine, Pool
 from guards.core.outcomes import Outcome, Status
 from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
+from guards.kube.api.transport import TIMEOUT, ConnectionFailed
 from guards.kube.capi.drains import drain_timeout
 from guards.kube.errors import KubeError
 from guards.kube.fields import annotation
 from guards.kube.fields import text as text_at
 from guards.kube.ports import Object
-from guards.probes.context import SECONDS, Context
+from guards.probes.context import Context
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.preconditions import is_waived
-from guards.shared.remedies import in_workload_cluster, safe
+from guards.shared.remedies import Remedy, in_workload_cluster, safe
 from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
@@ -33,6 +36,12 @@ from guards.storage.unguarded.reading import read_unguarded
 
 T = TypeVar("T")
 _NOT_DRAINED = "machine.cluster.x-k8s.io/exclude-node-draining"
+SECONDS = 40.0
+"""The time for all reads of the workload cluster in one evaluation. The step cannot renew its Lease meanwhile."""
+
+
+class TimedOut(str):
+    """Why a read failed, if it ran out of time. Renewing the access would not help."""
 
 
 def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
@@ -67,7 +76,7 @@ def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
 def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
     found = context.once(systems)
-    last = found if isinstance(found, str) else [each for system in found for each in system.last]
+    last = found if isinstance(found, str) else context.once(_last_copies_by_node)
     yield from _outcomes(context, pool, "last-copy", last)
     for name, text in () if isinstance(found, str) else (each for system in found for each in system.unchecked):
         fix = safe("to have it checked, connect the cluster again", _connect(context))
@@ -89,11 +98,24 @@ def from_workload(context: Context, secret: str, read: Callable[[Client], T]) ->
     """Read the workload cluster. Return an error as text, because raising it would fail the whole poll."""
     new = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
     workload: WorkloadCluster = context.kept.setdefault("workload-cluster", new)
+    ends_at = context.shared("workload-deadline", lambda: time.monotonic() + SECONDS)
     try:
-        with workload.session(secret, SECONDS) as client:
+        with workload.session(secret, max(0.0, ends_at - time.monotonic())) as client:
             return read(client)
     except (KubeError, OSError, Unusable, ValueError) as error:
+        if time.monotonic() >= ends_at:
+            return TimedOut(f"the workload cluster gave no result within {SECONDS:.0f}s")
+        if isinstance(error, ConnectionFailed) and error.kind == TIMEOUT:
+            return TimedOut(error)
         return str(error)
+
+
+def for_a_timeout(cause: str) -> tuple[Remedy, ...]:
+    """Return the remedy if this cause from `from_workload` is a timeout."""
+    if not isinstance(cause, TimedOut):
+        return ()
+    suspects = "the load of the workload cluster's API server, the network to it, and the CPU of the run's pod"
+    return (safe(f"check {suspects}; a run repeats the read by itself"),)
 
 
 def drains_without_limit(context: Context, machine: Machine) -> bool:
@@ -154,7 +176,7 @@ def _questions(context: Context) -> list[Question]:
     return questions
 
 
-def _single_claims(context: Context) -> list[LastCopy]:
+def _single_claims(context: Context) -> Mapping[str | None, list[LastCopy]]:
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
     policy, result = Policy.of(context.parameters), context.once(_unguarded)
     assert not isinstance(result, str)
@@ -167,18 +189,30 @@ def _single_claims(context: Context) -> list[LastCopy]:
         for node in sorted(bound.nodes):
             text = f"claim {claim} is on a disk of Node {node}, and no storage entry covers it"
             last.append(LastCopy(node, claim, text, (fix,), "local-volume"))
-    return last
+    return _by_node(last)
 
 
-def _outcomes(context: Context, pool: Pool, rule: RuleId, found: Iterable[LastCopy] | str) -> Iterator[Outcome]:
-    if isinstance(found, str):
-        text = f"the volumes cannot be read: {printable(found, 400)}"
-        fix = safe("if access is missing, connect the cluster", _connect(context))
-        yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=(fix,))
-        return
+def _last_copies_by_node(context: Context) -> Mapping[str | None, list[LastCopy]]:
+    copies = context.once(systems)
+    assert not isinstance(copies, str)
+    return _by_node(chain.from_iterable(system.last for system in copies))
+
+
+def _by_node(last: Iterable[LastCopy]) -> Mapping[str | None, list[LastCopy]]:
     by_node: dict[str | None, list[LastCopy]] = {}
-    for hold in found:
+    for hold in last:
         by_node.setdefault(hold.node, []).append(hold)
+    return by_node
+
+
+def _outcomes(
+    context: Context, pool: Pool, rule: RuleId, by_node: Mapping[str | None, list[LastCopy]] | str
+) -> Iterator[Outcome]:
+    if isinstance(by_node, str):
+        text = f"the volumes cannot be read: {printable(by_node, 400)}"
+        fixes = for_a_timeout(by_node) or (safe("if access is missing, connect the cluster", _connect(context)),)
+        yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=fixes)
+        return
     for machine in living(context.snapshot.machines_in(pool)):
         for each in by_node.get(machine.node, ()):
             if not _applies(context, machine, each):

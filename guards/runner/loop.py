@@ -24,7 +24,7 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
-from guards.probes.prober import Prober
+from guards.probes.prober import LONGEST, SLOW, Prober
 from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.host_keeper import HostKeeper
 from guards.runner.notifier import Notifier
@@ -72,7 +72,7 @@ class Poller:
         With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
         """
         self._changed |= also
-        snapshot = self.reachable(self.relist if whole else lambda: self._probed(self.observer.poll(self._changed)))
+        snapshot = self.reachable(self.relist if whole else lambda: self._read(self._changed))
         self._changed = frozenset()
         return snapshot
 
@@ -114,12 +114,26 @@ class Poller:
 
     def relist(self) -> Snapshot:
         """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
-        return self._probed(self.observer.poll(self.observer.kinds), fresh=True)
+        return self._read(self.observer.kinds, fresh=True)
 
-    def _probed(self, snapshot: Snapshot, *, fresh: bool = False) -> Snapshot:
-        snapshot = self.prober.with_results(snapshot, fresh=fresh) if self.prober else snapshot
+    def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
+        snapshot = self._probed(self.prober, kinds, fresh=fresh) if self.prober else self.observer.poll(kinds)
         snapshot = replace(snapshot, boot=boot) if (boot := self.boot()) else snapshot
         return replace(snapshot, heartbeats=found) if (found := self.heartbeats()) else snapshot
+
+    def _probed(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:
+        snapshot = self.observer.poll(kinds)
+        began = self.clock.now()
+        snapshot = prober.with_results(snapshot, fresh=fresh)
+        took = self.clock.now() - began
+        if snapshot.probed.at == snapshot.taken_at:
+            prober.is_slow = took > SLOW
+        if took <= SLOW:
+            return snapshot
+        if took > LONGEST:
+            return snapshot  # its age withholds any permit
+        later = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
+        return prober.carried_over(snapshot, replace(later, after_failure=snapshot.after_failure))
 
     def _could_not(self, error: KubeError) -> None:
         now = self.clock.now()

@@ -1,8 +1,9 @@
 """PersistentVolumes, and which of them are node-local: those whose data is on the disks of one Node."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass
 from itertools import chain
+from typing import TypeVar
 
 from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
@@ -13,6 +14,10 @@ NODE = Kind("Node", "", "nodes", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 
+T = TypeVar("T")
+
+MOST_NAMESPACES = 100
+"""For more namespaces than this, one list of all pods is quicker than a request for each."""
 _NOT_A_SOURCE = ("capacity", "claimRef", "nodeAffinity")
 """Any other mapping in the spec of a PersistentVolume is its source."""
 
@@ -36,8 +41,8 @@ class Term:
     fields: tuple[Requirement, ...]
 
     def selects(self, node: Node) -> bool:
-        met = [_is_met(each, node.labels) for each in self.labels]
-        met += [_is_met(each, {"metadata.name": node.name}) for each in self.fields]
+        met = [_is_met(requirement, node.labels) for requirement in self.labels]
+        met += [_is_met(requirement, {"metadata.name": node.name}) for requirement in self.fields]
         return bool(met) and all(met)
 
 
@@ -86,7 +91,8 @@ def local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list
     The account needs `guards.shared.workload_access.LOCAL_VOLUMES`. Generic ephemeral volumes, which end with their
     pod, are left out.
     """
-    volumes = [each for each in reader.list(VOLUME, "", "", read_volume) if each.bound and (each.is_path or each.terms)]
+    listed = reader.list(VOLUME, "", "", read_volume)
+    volumes = [volume for volume in listed if volume.bound and (volume.is_path or volume.terms)]
     if not volumes:
         return []
     nodes = reader.list(NODE, "", "", read_node) if nodes is None else nodes
@@ -117,11 +123,25 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
     # A path that no affinity pins is on whichever Node mounts it.
     loose = [volume for volume in volumes if volume.is_path and not placed[volume.name]]
     mounted: dict[str, set[str]] = {}
-    for namespace in sorted({volume.claim.partition("/")[0] for volume in loose}):
-        for mounts in reader.list(POD, namespace, "", _mounts):
-            for claim, node_name in mounts:
-                mounted.setdefault(claim, set()).add(node_name)
+    namespaces = {volume.claim.partition("/")[0] for volume in loose}
+    for mounts in pods_in(reader, namespaces, _mounts):
+        for claim, node_name in mounts:
+            mounted.setdefault(claim, set()).add(node_name)
     return placed | {volume.name: mounted.get(volume.claim, set()) for volume in loose}
+
+
+def pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
+    """Return the pods of these namespaces, each parsed by `read`."""
+
+    def read_if_wanted(pod: Object) -> T | None:
+        return read(pod) if required(pod, "metadata", "namespace") in namespaces else None
+
+    if len(namespaces) > MOST_NAMESPACES:
+        return [pod for pod in reader.list(POD, "", "", read_if_wanted) if pod is not None]
+    pods = []
+    for namespace in sorted(namespaces):
+        pods += reader.list(POD, namespace, "", read)
+    return pods
 
 
 def _pinned_to(
@@ -133,38 +153,59 @@ def _pinned_to(
     """
     selected: set[str] = set()
     for term in terms:
-        selected.update(node.name for node in _candidates(term, nodes, by_label) if term.selects(node))
-    if selected:
-        return selected if len(selected) == 1 else set()
-    rules = (rule for term in terms for rule in (*term.labels, *term.fields))
-    return {values[0] for _, operator, values in rules if operator == "In" and len(values) == 1}
+        for node in _candidates(term, nodes, by_label):
+            if term.selects(node):
+                selected.add(node.name)
+            if len(selected) > 1:
+                return set()
+    return selected or _spelled_out(terms)
+
+
+def _spelled_out(terms: tuple[Term, ...]) -> set[str]:
+    names = set()
+    for term in terms:
+        for _, operator, values in (*term.labels, *term.fields):
+            if operator == "In" and len(values) == 1:
+                names.add(values[0])
+    return names
 
 
 def _candidates(term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]) -> Iterable[Node]:
-    """Return the Nodes that a term may select, so that not every volume is compared with every Node."""
+    """Return the Nodes that meet the term's narrowest `In`, so that not every volume is compared with every Node."""
+    narrowest: Iterable[Node] = nodes
+    fewest = len(nodes)
     for key, operator, values in (*term.fields, *term.labels):
-        if operator == "In":
-            return chain.from_iterable(by_label.get((key, value), ()) for value in values)
-    return nodes
+        if operator != "In":
+            continue
+        groups = [by_label.get((key, value), []) for value in values]
+        count = sum(map(len, groups))
+        if count < fewest:
+            narrowest, fewest = chain.from_iterable(groups), count
+    return narrowest
 
 
 def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
     key, operator, values = requirement
-    if operator in ("Gt", "Lt"):
-        try:
-            difference = int(actual[key]) - int(values[0])
-        except (LookupError, ValueError):
-            return False
-        return difference > 0 if operator == "Gt" else difference < 0
-    listed = actual.get(key) in values
-    return {"In": listed, "NotIn": not listed, "Exists": key in actual, "DoesNotExist": key not in actual}.get(
-        operator, False
-    )
+    if operator == "In":
+        return actual.get(key) in values
+    if operator == "NotIn":
+        return actual.get(key) not in values
+    if operator == "Exists":
+        return key in actual
+    if operator == "DoesNotExist":
+        return key not in actual
+    if operator not in ("Gt", "Lt"):
+        return False
+    try:
+        difference = int(actual[key]) - int(values[0])
+    except (LookupError, ValueError):
+        return False  # a label that is missing or is not a number is neither greater nor less
+    return difference > 0 if operator == "Gt" else difference < 0
 
 
 def is_ready(item: Object) -> bool:
     """Return whether a Node or pod has the condition Ready, and is not being deleted."""
-    conditions = [(text(each, "type"), text(each, "status")) for each in items(item, "status", "conditions")]
+    conditions = [(text(row, "type"), text(row, "status")) for row in items(item, "status", "conditions")]
     return ("Ready", "True") in conditions and not is_deleting(item)
 
 
@@ -174,9 +215,6 @@ def read_node(item: Object) -> Node:
 
 
 def read_volume(item: Object) -> Volume:
-    def requirements(term: Object, key: str) -> tuple[Requirement, ...]:
-        return tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in items(term, key))
-
     claim = text(item, "spec", "claimRef", "name")
     is_path = any(at(item, "spec", source) is not None for source in ("local", "hostPath"))
     terms = items(item, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
@@ -189,10 +227,18 @@ def read_volume(item: Object) -> Volume:
         claim_uid=text(item, "spec", "claimRef", "uid"),
         bound=bool(claim) and text(item, "status", "phase") not in ("Available", "Released", "Failed"),
         is_path=is_path,
-        terms=tuple(Term(requirements(each, "matchExpressions"), requirements(each, "matchFields")) for each in terms),
+        terms=tuple(map(_term, terms)),
         storage_class=text(item, "spec", "storageClassName"),
         source=_source(item),
     )
+
+
+def _term(term: Object) -> Term:
+    return Term(_requirements(term, "matchExpressions"), _requirements(term, "matchFields"))
+
+
+def _requirements(term: Object, key: str) -> tuple[Requirement, ...]:
+    return tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in items(term, key))
 
 
 def _source(volume: Object) -> Source:
@@ -215,5 +261,5 @@ def _uid_if_ephemeral(claim: Object) -> str:
 def _mounts(pod: Object) -> list[tuple[str, str]]:
     """Return each claim of a scheduled pod, with the pod's Node."""
     namespace, node = required(pod, "metadata", "namespace"), text(pod, "spec", "nodeName")
-    claims = (text(each, "persistentVolumeClaim", "claimName") for each in items(pod, "spec", "volumes"))
+    claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod, "spec", "volumes"))
     return [(f"{namespace}/{claim}", node) for claim in claims if claim and node]

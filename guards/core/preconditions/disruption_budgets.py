@@ -66,6 +66,10 @@ class Obstacle:
     fix: Remedy
 
 
+_Index = Mapping[tuple[str, ...], list[Pod]]
+"""The pods by namespace, and by namespace, label and value. Longhorn has a budget for each Node."""
+
+
 def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
     """Return the namespaces whose pods must be listed to find out whether a drain would be blocked.
 
@@ -89,12 +93,19 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
     selects.
     """
     found: dict[Obstacle, set[str]] = {}
-    refusals = {str(each): _refusal(each, pods) for each in budgets}
+    index = _index(pods)
+    refusals = {}
+    budgets_of: dict[int, dict[str, Budget]] = {}
+    for budget in sorted(budgets, key=str):
+        selected = [pod for pod in _candidates(budget, index) if budget.selects(pod)]
+        refusals[str(budget)] = _refusal(budget, selected, index)
+        for pod in selected:
+            budgets_of.setdefault(id(pod), {})[str(budget)] = budget
     for pod in filter(_needs_a_budget, pods):
-        selecting = sorted((each for each in budgets if each.selects(pod)), key=str)
+        selecting = budgets_of.get(id(pod))
         if not selecting:
             continue
-        budget, *others = selecting
+        budget, *others = selecting.values()
         if others:
             cause = f"selects a pod that {others[0]} selects too, and the Eviction API refuses such a pod"
             overlap = Obstacle(
@@ -104,6 +115,22 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
         elif (refusal := refusals[str(budget)]) and (pod.ready or not budget.evicts_unhealthy):
             found.setdefault(refusal, set()).add(pod.node)
     return found
+
+
+def _index(pods: Iterable[Pod]) -> _Index:
+    index: dict[tuple[str, ...], list[Pod]] = {}
+    for pod in pods:
+        index.setdefault((pod.namespace,), []).append(pod)
+        for label in pod.labels.items():
+            index.setdefault((pod.namespace, *label), []).append(pod)
+    return index
+
+
+def _candidates(budget: Budget, index: _Index) -> list[Pod]:
+    """Return the pods that have the rarest of the budget's labels."""
+    labels = budget.selector.labels if budget.selector else {}
+    groups = [index.get((budget.namespace, *label), []) for label in labels.items()]
+    return min(groups, key=len, default=index.get((budget.namespace,), []))
 
 
 def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
@@ -136,7 +163,7 @@ def _allows_now(budget: Budget) -> bool:
     return budget.observed and budget.allowed > 0
 
 
-def _refusal(budget: Budget, pods: Sequence[Pod]) -> Obstacle | None:
+def _refusal(budget: Budget, selected: Sequence[Pod], index: _Index) -> Obstacle | None:
     """Return why the PodDisruptionBudget would allow no eviction even if all its pods were healthy.
 
     None if it would allow one.
@@ -157,17 +184,17 @@ def _refusal(budget: Budget, pods: Sequence[Pod]) -> Obstacle | None:
             "expects no pods and allows no eviction",
             safe(f"set minAvailable of {name} to a number"),
         )
-    alive = [pod for pod in pods if budget.selects(pod) and pod.phase not in _FINISHED]
+    alive = [pod for pod in selected if pod.phase not in _FINISHED]
     at_best = len(alive) if budget.counts_pods else budget.expected + sum(not pod.controller for pod in alive)
     if at_best > budget.desired:
         return None
     cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
     return Obstacle(
-        name, Status.FAILED, cause, safe(_lifted(budget, alive, pods) or f"add a replica, or relax the budget {name}")
+        name, Status.FAILED, cause, safe(_lifted(budget, alive, index) or f"add a replica, or relax the budget {name}")
     )
 
 
-def _lifted(budget: Budget, selected: Sequence[Pod], pods: Sequence[Pod]) -> str:
+def _lifted(budget: Budget, selected: Sequence[Pod], index: _Index) -> str:
     """Return the advice for a budget that an operator owns and that nobody can relax. Empty for any other."""
     owners, waiver = {pod.controller for pod in selected}, f"disruption-budget/{budget.namespace}"
     if owners == {"InstanceManager"}:
@@ -177,8 +204,8 @@ def _lifted(budget: Budget, selected: Sequence[Pod], pods: Sequence[Pod]) -> str
         )
     if owners == {"Cluster"} and budget.name.endswith("-primary"):
         database = budget.name.removesuffix("-primary")
-        instances = (pod for pod in pods if (pod.namespace, pod.controller) == (budget.namespace, "Cluster"))
-        if sum(pod.labels.get("cnpg.io/cluster") == database for pod in instances) < 2:
+        instances = index.get((budget.namespace, "cnpg.io/cluster", database), [])
+        if sum(pod.controller == "Cluster" for pod in instances) < 2:
             return (
                 f"raise spec.instances of PostgreSQL Cluster {budget.namespace}/{database} to 2, so that it can switch "
                 "over, or accept an outage and set its spec.enablePDB to false"

@@ -35,7 +35,8 @@ class Pager:
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._most = self._count = limits.page or PAGE
+        self._count = limits.page or PAGE
+        self._most = max(self._count, PAGE)
 
     def fetch(self, request: Callable[[int], Response]) -> Response:
         """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""

@@ -6,6 +6,7 @@ from typing import Any, NoReturn
 
 DEPTH = 64
 """The maximum nesting depth of objects and lists. No API object comes close, and more could exhaust the stack."""
+_CONTAINERS = (dict, list)
 
 
 def parse(data: bytes) -> Any:
@@ -22,6 +23,8 @@ def parse(data: bytes) -> Any:
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    if not pairs:
+        return {}
     found = dict(pairs)
     if len(found) != len(pairs):
         keys = [key for key, _ in pairs]
@@ -43,10 +46,12 @@ def _finite(text: str) -> float:
 
 def _deeper_than(levels: int, document: Any) -> bool:
     """Return whether the document is nested deeper than `levels`. Iterative, because the depth is untrusted."""
-    level = [document]
+    level = [document] if type(document) in _CONTAINERS else []
     for _ in range(levels):
-        inner = (item.values() if type(item) is dict else item for item in level if type(item) in (dict, list))
-        level = [value for values in inner for value in values if type(value) in (dict, list)]
+        values: list[Any] = []
+        for container in filter(None, level):  # most of an object's mappings are the empty ones in managedFields
+            values += container.values() if type(container) is dict else container
+        level = [value for value in values if type(value) in _CONTAINERS]
         if not level:
             return False
     return True

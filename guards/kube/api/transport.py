@@ -59,7 +59,7 @@ class Limits:
     tries: int = 5
     """The maximum number of attempts of one read, within the `total` time limit."""
     page: int | None = None
-    """The number of objects per list page. None for the default."""
+    """The number of objects per list page, or with `page_bytes` in the first one. None for the default."""
     page_bytes: int | None = None
     """The preferred maximum size in bytes of one page of a list response. None if there is no such maximum.
 

@@ -58,7 +58,9 @@ class BoundVolume:
     @property
     def is_unplaced(self) -> bool:
         """Whether it is on a single machine, but nothing shows on which."""
-        return (self.volume.is_path or bool(self.nodes)) and not (self.is_located or self.backend.replicates)
+        if self.is_located or self.backend.replicates:
+            return False
+        return self.volume.is_path or bool(self.nodes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +122,9 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
             if is_waived(policy.waivers, "local-volume", bound.volume.claim):
                 continue  # it may be lost
         if declaration or bound.backend.place is Place.EXTERNAL or _has_entry(bound.backend, policy):
-            continue
-        groups.setdefault((_selector(bound), bound.backend.namespace, bound.is_located), []).append(bound)
+            continue  # it is accounted for
+        group = (_selector(bound), bound.backend.namespace, bound.is_located)
+        groups.setdefault(group, []).append(bound)
     questions = [_question(selector, members) for (selector, _, _), members in groups.items()]
     return Unguarded(tuple(sorted(questions, key=lambda question: question.name)), tuple(local))
 

@@ -14,12 +14,16 @@ from guards.storage.volumes import NODE, POD, VOLUME, ephemeral_claims, nodes_by
 
 def read_unguarded(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
     """Return the volumes that nothing accounts for; see `unguarded`. Raises KubeError."""
+    return unguarded(lasting_volumes(reader, policy, covered), policy, covered)
+
+
+def lasting_volumes(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> list[BoundVolume]:
+    """Return the bound volumes that outlive their pod, or none if all are accounted for. Raises KubeError."""
     volumes = _bound_volumes(reader)
-    result = unguarded(volumes, policy, covered)
-    if result == Unguarded():  # saves the list of all claims, for which a large cluster may not have the time
-        return result
+    if unguarded(volumes, policy, covered) == Unguarded():
+        return []  # this saves the list of all claims
     ephemeral = ephemeral_claims(reader)
-    return unguarded([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], policy, covered)
+    return [bound for bound in volumes if bound.volume.claim_uid not in ephemeral]
 
 
 def _bound_volumes(reader: Client) -> list[BoundVolume]:
@@ -35,7 +39,8 @@ def _bound_volumes(reader: Client) -> list[BoundVolume]:
     names = {node.name for node in nodes}
     bound = []
     for volume in volumes:
-        backend, pinned = backend_of(volume.source, addresses, cephs), frozenset(placed[volume.name])
+        backend = backend_of(volume.source, addresses, cephs)
+        pinned = frozenset(placed[volume.name])
         bound.append(BoundVolume(volume, backend, pinned, is_located=bool(pinned & names)))
     return bound
 

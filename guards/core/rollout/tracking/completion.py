@@ -1,10 +1,12 @@
 """Decide whether pools are up to date and done, from Machines, MachineSets and TalosConfigs, never status counters."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
+from itertools import chain
 
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.machines.damage import in_flight
+from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import AFTER_UPDATE, Poll, has_settled, is_available, is_settling, seen_available
@@ -16,6 +18,7 @@ from guards.shared.durations import format_duration
 from guards.shared.text import printable
 
 NAMED = 4
+NAMED_POOLS = 5
 REASONS_LIMIT = 640
 """The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""
 
@@ -37,32 +40,61 @@ def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
     return pool.pending or (topology.unapplied if topology and pool.from_topology else "")
 
 
-def unfinished(snapshot: Snapshot, scopes: Iterable[Scope]) -> list[str]:
+def unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
     """Return the reasons why the rollout of `scopes` (control plane, workers or both) is unfinished. Empty if it is
     finished.
 
-    A scope that has no pools always counts as unfinished.
+    A scope that has no pools always counts as unfinished. `order` has the pools in the order of their turns.
     """
-    reasons = []
-    for scope in scopes:
-        pools = snapshot.pools_of(scope)
-        if not pools:
-            reasons.append(f"{scope}: no pool found")
-        for pool in pools:
-            if found := snapshot.once(_all_pools)[pool.scope, pool.name]:
-                blocked = [f"blocked: {cause}"] if (cause := blocker(snapshot, pool)) else []
-                reasons.append(f"{pool}: {', '.join([*found, *blocked])}")
+    scopes = tuple(scopes)
+    reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_of(scope)]
+    causes = snapshot.once(_all_pools)
+    pools = [pool for pool in order or snapshot.pools if pool.scope in scopes and causes[pool.scope, pool.name]]
+    for pool in _stuck_first(snapshot, pools):
+        blocked = [f"blocked: {cause}"] if (cause := blocker(snapshot, pool)) else []
+        reasons.append(f"{pool}: {', '.join([*causes[pool.scope, pool.name], *blocked])}")
     return reasons
+
+
+def _stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
+    """Put the pools that lack a machine before those that only await their turn, because long messages are cut.
+
+    Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
+    """
+    available = seen_available(snapshot)
+    under_way, queued = [], []
+    for pool in pools:
+        machines = snapshot.machines_in(pool)
+        if len(machines) < pool.replicas or not all(m.uid in available and has_settled(m) for m in machines):
+            under_way.append(pool)
+        else:
+            queued.append(pool)
+    under_way.sort(key=lambda pool: (pool.scope is Scope.WORKERS, _last_change(snapshot, pool)))
+    return [*under_way, *queued]
+
+
+def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
+    changes = (m.deleting_since or m.ready_since or m.created_at for m in snapshot.machines_in(pool))
+    return max(changes, default=snapshot.server_time)
+
+
+def of_the_first_pools(parts: list[str]) -> list[str]:
+    """Shorten a list with one entry for each pool, so that the rest of its message is not cut off."""
+    if len(parts) <= NAMED_POOLS + 1:
+        return parts
+    return [*parts[:NAMED_POOLS], f"{len(parts) - NAMED_POOLS} more pools"]
 
 
 def work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
     if not poll.parameters.repair:
-        return unfinished(poll.snapshot, scopes)
+        parked = {pool.uid for pool in poll.parked}
+        order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in parked)
+        return of_the_first_pools(unfinished(poll.snapshot, scopes, order))
     snapshot, moving = poll.snapshot, in_flight(poll)
     queued = {turn.pool.uid for turn in plan(poll)}
     reasons = []
-    for pool in (pool for scope in scopes for pool in snapshot.pools_of(scope)):
+    for pool in _stuck_first(snapshot, chain.from_iterable(map(snapshot.pools_of, scopes))):
         machines = snapshot.machines_in(pool)
         short = len(machines) + blocked_replicas(poll, pool) < pool.replicas
         if pool.uid in queued or short or any(m in machines for m in moving):
