@@ -101,7 +101,11 @@ class Notifier:
 
         Return the poll with a run state that records which were delivered.
         """
-        for message in (*first, *news(poll, verdict, self._session.step, self._session.fence.ledger.acts)):
+        return self.tell(poll, (*first, *news(poll, verdict, self._session.step, self._session.fence.ledger.acts)))
+
+    def tell(self, poll: Poll, messages: Iterable[Message]) -> Poll:
+        """Send those of the messages that have not been delivered, and return the poll with the deliveries noted."""
+        for message in messages:
             if self._not_before is not None and poll.now < self._not_before:
                 break
             poll = self._tell(poll, message)

@@ -15,6 +15,7 @@ from guards.core.verdict import Result, Wait
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import attempts
+from guards.kube.argo.workflow import deadline_of
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.annotations import fits
 from guards.kube.lease.lock import RENEW_EVERY, LeaseLock, Lost
@@ -43,6 +44,8 @@ class LeaseSession:
     """
 
     renew_every = RENEW_EVERY
+    argo_deadline = timedelta(0)
+    """The time after which Argo fails the Workflow. Only the pod that begins a run reads it."""
 
     def __init__(
         self, cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: Parameters, step: Scope
@@ -223,6 +226,7 @@ class LeaseSession:
     def _first_pod(self) -> bool:
         name, namespace = self.parameters.workflow_name, self.parameters.workflow_namespace
         workflow = self._cluster.get(WORKFLOW, namespace, name)
+        self.argo_deadline = deadline_of(workflow)
         return attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
 
     def _say(self, reason: str) -> None:
@@ -235,6 +239,7 @@ class NoLease:
     """A no-op Lease session for use outside a Workflow: it stores and restores nothing."""
 
     renew_every = timedelta.max
+    argo_deadline = timedelta(0)
 
     def __init__(self, step: Scope) -> None:
         self.step = step

@@ -18,7 +18,7 @@ RuleId = Literal[
     "unused-permit",
     "in-place", "update-failed", "R-hook", "drain", "etcd-hook",
     "quorum-hold", "unserved-hook", "stuck-deletion",
-    "soak", "no-window", "maintenance", "no-effect", "certificates",
+    "soak", "no-window", "maintenance", "no-effect", "run-limit", "certificates",
     "check", "heartbeat", "downtime", "recovery",
     "approval",
     "repair", "repair-after", "retry",
@@ -171,6 +171,7 @@ REMARKS = {
     "unserved-hook": Rule(),
     "stuck-deletion": Rule(),
     "no-effect": Rule(),
+    "run-limit": Rule(warns=True),
     "note": Rule(),
     "act": Rule(),
 }

@@ -97,6 +97,7 @@ def _submitted(
     """
     from workflows.submission import workflow as runs
     from workflows.submission.backend import argo_server
+    from workflows.submission.limits import limits_ahead
 
     warn(where.unused)
     body = runs.submission(where)
@@ -122,6 +123,8 @@ def _submitted(
     else:
         with which.connected() as client:
             created = create(client)
+            for finding in limits_ahead(client, where):
+                say(f"warning: {finding}")
 
             def followed(limit: timedelta | None) -> tuple[Result, list[str]]:
                 if not watch:

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 
 from guards.core.rounds import Display, HookRun
+from guards.core.workflow_size import FULL
 from guards.kube.argo.event_output import input_of, output
 from guards.kube.fields import items, text
 from guards.kube.ports import Object
@@ -15,11 +16,6 @@ from guards.shared.refusal import OUTPUT, Refusal, parse_refusal
 from guards.shared.remedies import Remedy
 from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
 
-FULL = 900_000
-"""The size in bytes of a Workflow's `status.compressedNodes` at which no further round starts.
-
-Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
-"""
 PHASES = {phase.template: phase for phase in Phase}
 _BAD = ("Failed", "Error")
 _IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")

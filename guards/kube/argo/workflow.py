@@ -14,7 +14,7 @@ from guards.kube.argo.nodes import FAILED, STEPS, Step, nodes_by_id, nodes_of, o
 from guards.kube.argo.rounds import hook_runs, template_of
 from guards.kube.argo.unstarted import is_failed_hook, with_causes
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import flag, text
+from guards.kube.fields import flag, seconds, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared import sentences
@@ -228,6 +228,12 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
     if ours is None or ours.phase not in ("Running", "Pending"):
         return f"{where}: step {step} is {ours.phase if ours else 'not among its nodes'}, must be Running"
     return None
+
+
+def deadline_of(workflow: Object) -> timedelta:
+    """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
+    inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
+    return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
 
 
 def is_suspended(workflow: Object) -> bool:

@@ -13,6 +13,9 @@ from tests.workflows.plan.test_screens import next_roll
 from workflows.live.insight import Level
 from workflows.plan.ahead import Ahead, look_ahead
 from workflows.plan.concerns import concerns
+from workflows.live.insights import insights
+from workflows.submission.limits import limits_ahead
+from workflows.terminal.target import Target
 
 pytestmark = pytest.mark.thorough
 
@@ -56,3 +59,12 @@ def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_c
     simulation.change(WORKERS, config="2")
     simulation.advance(5)
     assert warns(look_ahead(reader(simulation), parameters(), deadline=configured)) is expected
+
+
+def test_status_and_submit_warn_too() -> None:
+    simulation = next_roll()
+    asked = parameters(deadline="10m")
+    live = reader(simulation)
+    live.poller.observer.parameters = asked
+    assert "run-limit" in [insight.rule for insight in insights(live.poll())]
+    assert [finding.key for finding in limits_ahead(simulation, Target(asked, {}, "argo"))] == ["deadline"]

@@ -1,0 +1,94 @@
+"""Warn that one run will not finish the rollout: it outlasts the deadline, or its hooks fill the Workflow."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from math import ceil
+from statistics import median_low
+
+from guards.core.gate.conditions.concurrency import total_time
+from guards.core.gate.conditions.hooks import has_machine_hooks
+from guards.core.gate.machines.order import pools_in_order
+from guards.core.gate.machines.roster import key_of
+from guards.core.model import Pool
+from guards.core.poll import Poll
+from guards.core.rollout.tracking.completion import outdated
+from guards.core.verdict import Finding
+from guards.core.workflow_size import ROOM, bytes_per_machine
+from guards.shared.durations import format_duration
+from guards.shared.remedies import safe
+
+PER_MACHINE = timedelta(minutes=30)
+"""The time assumed for a bare-metal machine while no run has measured one."""
+
+
+def past_the_deadline(
+    poll: Poll, deadline: timedelta, used: timedelta, left: timedelta | None = None
+) -> Iterator[Finding]:
+    """`used` is the run's time so far, and `left` the caller's own estimate of the rest. A deadline of 0 is none."""
+    is_assumed = left is None and not any(poll.memory.replacement_times.values())
+    left = _time_left(poll) if left is None else left
+    if poll.parameters.repair or not deadline or not left or used + left <= deadline:
+        return
+    total = used + left
+    about = format_duration(_rounded_up(total, timedelta(minutes=1)))
+    basis = f" at an assumed {format_duration(PER_MACHINE)} per machine" if is_assumed else ""
+    effect = "stops until you submit another run" if poll.parameters.enforce else "continues unsupervised"
+    text = f"the rollout takes about {about}{basis}, but a run fails after {format_duration(deadline)}"
+    enough = format_duration(_rounded_up(1.5 * total, timedelta(hours=1)))
+    fix = safe(f"for new runs, set argo.deadline to {enough} in rollout.yaml, export and sync")
+    yield Finding("run-limit", f"{text}, and the rollout then {effect}", remedies=(fix,), key="deadline")
+
+
+def fills_the_workflow(poll: Poll, done: int) -> Iterator[Finding]:
+    """`done` is the number of machines that the run has in its Workflow already."""
+    pending = {pool: count for pool, count in _pending(poll).items() if not pool.exempt}
+    if poll.parameters.repair or not poll.parameters.enforce or not pending:
+        return
+    sizes = {pool: bytes_per_machine(poll.parameters, key_of(pool)) for pool in pending}
+    room = ROOM - done * max(sizes.values())
+    fitting = 0
+    for pool, count in pending.items():
+        # A full Workflow stops only a machine that needs hooks.
+        if count * sizes[pool] > room and has_machine_hooks(poll, key_of(pool)):
+            yield _no_room(fitting + max(room, 0) // sizes[pool], sum(pending.values()))
+            return
+        room -= count * sizes[pool]
+        fitting += count
+
+
+def _no_room(fitting: int, pending: int) -> Finding:
+    text = (
+        f"a run's Workflow has room for the hooks and storage steps of about {fitting} of the {pending} machines "
+        "that are left; the run then fails, and the gate holds the rest"
+    )
+    remedies = (
+        safe("submit another run then, which continues the rollout"),
+        safe("to need fewer runs, merge entries of hooks.beforeMachine and hooks.afterMachine in rollout.yaml"),
+    )
+    return Finding("run-limit", text, remedies=remedies, key="size")
+
+
+def _pending(poll: Poll) -> dict[Pool, int]:
+    """Return the number of machines that the run has yet to replace in each pool, in rollout order."""
+    counts = {}
+    for pool in pools_in_order(poll):
+        if not poll.parameters.covers(pool.scope):
+            continue
+        # A ClusterClass gives the workers their new version only after the control plane.
+        count = pool.replicas if pool.pending else len(outdated(poll.snapshot, pool))
+        if count:
+            counts[pool] = count
+    return counts
+
+
+def _time_left(poll: Poll) -> timedelta:
+    measured = {pool: median_low(times) for pool, times in poll.memory.replacement_times.items() if times}
+    typical = median_low(measured.values()) if measured else PER_MACHINE
+    times = {pool: count * measured.get(pool.reference, typical) for pool, count in _pending(poll).items()}
+    if poll.parameters.enforce:
+        return total_time(poll, times)
+    return max(times.values(), default=timedelta(0))  # without the gate, all pools roll at once
+
+
+def _rounded_up(time: timedelta, unit: timedelta) -> timedelta:
+    return ceil(time / unit) * unit

@@ -1,0 +1,32 @@
+"""How a run's Workflow grows, in stored bytes after Argo's compression. `scripts/bench --size` checks the figures."""
+
+from guards.parameters import Parameters
+from guards.shared.hooks import Phase, hooks_of
+from guards.shared.storage import parse_storage
+
+FULL = 900_000
+"""The size of a compressed Workflow at which no further round starts.
+
+Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
+"""
+ROOM = FULL - 160_000
+"""What the templates and the other steps leave for the rounds."""
+_ROUND = 750
+_PHASES = {Phase.BEFORE_MACHINE: 300, Phase.AFTER_MACHINE: 550}
+_HOOK = 600
+"""For a hook that returns little. Each byte of a `beforeMachine` result is stored several times."""
+_STORAGE_STEP = 2_100
+"""For a record like that of Rook with four OSDs."""
+
+
+def bytes_per_machine(parameters: Parameters, pool_key: str) -> int:
+    """Estimate what the round of one machine of this pool adds to the Workflow."""
+    storage_steps = {entry.name for entry in parse_storage(parameters.storage)}
+    size = _ROUND
+    for phase, overhead in _PHASES.items():
+        names = hooks_of(parameters.hooks, phase, [pool_key])
+        if names:
+            size += overhead
+        for name in names:
+            size += _STORAGE_STEP if name in storage_steps else _HOOK
+    return size

@@ -1,0 +1,98 @@
+"""`python -m tests.meta.bench.large_cluster MACHINES poll|permit < KUBECONFIG`: measure a step, and print JSON.
+
+The management cluster is simulated in this process, so its time and memory are included.
+"""
+
+import json
+import sys
+import time
+from io import StringIO
+from unittest.mock import patch
+
+from guards.core.rollout.advance import advance
+from guards.core.rollout.decide import decide
+from guards.core.run_state import RunState
+from guards.kube.access import Kind, pluralized
+from guards.kube.capi.observe import Observer
+from guards.output.journal import Journal
+from guards.parameters import Scope
+from guards.probes.context import Tools
+from guards.probes.prober import Prober
+from guards.runner.loop import Poller
+from guards.shared.preconditions import parse_probes
+from tests.meta.bench.poll import peak
+from tests.meta.bench.table import computed
+from tests.support.hosts.racks import Sidero
+from tests.support.probes.served import METAL, Probing
+
+SETTINGS = {
+    "scope": "workers",
+    "preconditions": "references,localVolumes,hosts,talosctl,images",
+    "allVolumes": "true",
+    "volumes": json.dumps([{"storage_class": "scratch", "data": "disposable"}]),
+    # Their rules are evaluated, but no registry is asked and talosctl is not started. A run caches both results.
+    "waive": "missing-image,talos-config",
+}
+_OF_SIDERO = ("Server", "ServerClass", "ServerBinding", "Environment")
+
+
+def pools(machines: int) -> dict[str, int]:
+    """Return worker pools of 30. The first leaves room for the control plane."""
+    return {f"rack{number:02}": 30 if number else 27 for number in range(machines // 30)}
+
+
+class LargeCluster(Probing):
+    def __init__(self, machines: int, kubeconfig: bytes) -> None:
+        super().__init__(*pools(machines), workers=pools(machines))
+        self.kubeconfig = kubeconfig
+        self.rack = Sidero("v1", "default", {m.name: (m.pool.name, m.name, m.name) for m in self.all("Machine")})
+        for (kind, _), spec in self.templates.items():
+            spec["template"]["spec"] = self.rack.new_workers if kind == METAL else {"generateType": "worker"}
+
+    def tools_of_a_new_pod(self) -> Tools:
+        return Tools(secrets=lambda *_: self.kubeconfig)
+
+    def discovered(self, group: str, name: str) -> Kind:
+        return Kind(name, group, pluralized(name), ("v1",)) if name in _OF_SIDERO else super().discovered(group, name)
+
+    def list(self, kind: Kind, namespace: str, labels: str, read):
+        if namespace:
+            return super().list(kind, namespace, labels, read)
+        return [read(item) for item in self.rack.objects if item["kind"] == kind.name]
+
+
+def poll(lab: LargeCluster) -> dict:
+    parameters = lab.start(**SETTINGS).parameters
+    prober = Prober(lab, parameters, parse_probes(parameters.preconditions), lab.tools_of_a_new_pod())
+    poller = Poller(Observer(lab, lab, parameters), lab, Journal(StringIO()), prober)
+    unmet = set()
+
+    def once() -> None:
+        snapshot = poller.relist()
+        decide(advance(RunState(started_at=snapshot.taken_at), snapshot, parameters), Scope.WORKERS)
+        for outcomes in snapshot.probed.outcomes.values():
+            unmet.update(outcome.text for outcome in outcomes if outcome.rule not in SETTINGS["waive"])
+
+    return {"seconds": computed(once, 2), "memory": peak(), "unmet": sorted(unmet)}
+
+
+def permit(lab: LargeCluster) -> dict:
+    """Run until the first permit. The real time of every evaluation passes on the simulated clock too."""
+    evaluate, times = Prober.with_results, []
+
+    def charged(*arguments, **options):
+        began = time.monotonic()
+        snapshot = evaluate(*arguments, **options)
+        times.append(time.monotonic() - began)
+        lab.advance(times[-1])
+        return snapshot
+
+    lab.request_seconds = 0.05
+    with patch.object(Prober, "with_results", charged):
+        lab.run(240, until=lambda: lab.grants, **SETTINGS)
+    return {"seconds": max(times), "permits": len(lab.grants)}
+
+
+if __name__ == "__main__":
+    measure = {"poll": poll, "permit": permit}[sys.argv[2]]
+    print(json.dumps(measure(LargeCluster(int(sys.argv[1]), sys.stdin.buffer.read()))))

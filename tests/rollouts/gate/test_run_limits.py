@@ -1,0 +1,87 @@
+"""A rollout that one run cannot finish is announced before its first machine."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from guards.core.gate.conditions.concurrency import total_time
+from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.workflow_size import bytes_per_machine
+from guards.shared.storage import encode_storage
+from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
+from tests.support.gate.polls import OLD, make_poll
+from tests.support.hooks.argo import Hooked
+from tests.support.rollouts.lab import Lab
+
+HOUR = timedelta(hours=1)
+STEPS = {"beforeMachine": [ROOK.name], "afterMachine": [ROOK.name, "smoke-test"]}
+README = {"hooks": json.dumps({"": STEPS}), "storage": encode_storage([ROOK])}
+
+
+@pytest.mark.parametrize(
+    ("budget", "hooks", "hours"),
+    [
+        (1, {}, 3),
+        (2, {}, 2),
+        (9, {}, 2),
+        (9, {"": STEPS}, 3),
+        (9, {"workers/w": STEPS}, 3),
+        (9, {"control-plane": STEPS}, 2),
+        (9, {"": {"afterRollout": ["mail"]}}, 2),
+    ],
+)
+def test_only_worker_pools_without_machine_hooks_overlap(budget, hooks, hours):
+    poll = make_poll(x=OLD, maxConcurrentUnavailable=budget, hooks=json.dumps(hooks))
+    assert total_time(poll, dict.fromkeys(poll.pools, HOUR)) == hours * HOUR
+
+
+@pytest.mark.parametrize(("minutes", "warns"), [(20, False), (21, True)])
+def test_measured_times_replace_the_assumed_one(minutes, warns):
+    poll = make_poll(w=OLD, memory={"replacement_times": {"MachineDeployment w": (timedelta(minutes=minutes),)}})
+    assert any(past_the_deadline(poll, 2 * HOUR, HOUR)) is warns
+
+
+@pytest.mark.parametrize(("settings", "done", "warns"), [(README, 100, False), (README, 120, True), ({}, 5000, False)])
+def test_full_workflow_matters_only_with_hooks(settings, done, warns):
+    assert any(fills_the_workflow(make_poll(w=OLD, **settings), done)) is warns
+
+
+@pytest.mark.thorough
+def test_estimated_size_matches_the_compressed_nodes():
+    size = len(packed(LongRun(*STEPS.values()).of(100)))
+    assert 100 * bytes_per_machine(make_poll(**README).parameters, "workers/w") == pytest.approx(size, rel=0.1)
+
+
+def pages_before_the_first_permit(lab, **parameters):
+    pages = []
+    lab.before_first_grant(lambda: pages.extend(lab.urgent))
+    run = lab.run(until=lambda: lab.removed, **parameters)
+    assert lab.urgent == pages
+    assert len(run.logged("run-limit").splitlines()) == len(pages)
+    return pages
+
+
+@pytest.mark.thorough
+def test_run_announces_its_deadline_once():
+    (page,) = pages_before_the_first_permit(Lab("cp"), deadline="1h")
+    assert "set argo.deadline to 3h" in page.text
+
+
+@pytest.mark.thorough
+def test_run_announces_the_deadline_that_argo_enforces():
+    lab = Lab("cp")
+    lab.workflow_spec = {"activeDeadlineSeconds": 3600}
+    assert pages_before_the_first_permit(lab)
+
+
+@pytest.mark.thorough
+def test_run_that_fits_announces_nothing():
+    assert not pages_before_the_first_permit(Lab("cp"), deadline="2h")
+
+
+@pytest.mark.thorough
+def test_run_announces_a_full_workflow(monkeypatch):
+    monkeypatch.setattr("guards.core.rollout.messages.forecast.ROOM", 6000)
+    (page,) = pages_before_the_first_permit(Hooked("cp"))
+    assert "about 2 of the 3 machines" in page.text

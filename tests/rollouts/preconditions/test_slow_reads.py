@@ -1,0 +1,54 @@
+"""A large workload cluster takes longer to read than a poll's lists stay current."""
+
+from contextlib import nullcontext
+
+import pytest
+
+from guards.checks.session import WorkloadCluster
+from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.simulator import faults
+from tests.support.rollouts.lab import Lab
+from tests.support.storage.cloudnativepg import World, on
+
+pytestmark = pytest.mark.thorough
+
+
+def run_slowly(lab, monkeypatch, seconds=25, world=None, until=None):
+    def session(*_):
+        lab.advance(seconds)
+        return nullcontext((world or World()).account(LOCAL_VOLUMES))
+
+    monkeypatch.setattr(WorkloadCluster, "session", session)
+    return lab.run(500, until=until or (lambda: lab.grants), scope="workers", preconditions="localVolumes")
+
+
+@pytest.mark.parametrize(("seconds", "permits"), [(25, True), (61, False)])
+def test_permit_follows_unless_the_results_are_too_old(monkeypatch, seconds, permits):
+    lab = Lab("w")
+    run_slowly(lab, monkeypatch, seconds)
+    assert bool(lab.grants) is permits
+
+
+def test_slow_result_still_holds_the_machine(monkeypatch):
+    lab, world = Lab("w", workers={"w": 1}), World(["w-1"])
+    world.claim("data", {"local": {}} | on("w-1"))
+    assert run_slowly(lab, monkeypatch, world=world).logged("local-volume")
+    assert not lab.grants
+
+
+def test_revocation_does_not_wait_for_the_next_read(monkeypatch):
+    lab, failed_at, revoked_at = Lab("w"), [], []
+    lab.stall("w")
+
+    def write(body, send):
+        permits = body.get("status", {}).get("permits") or []
+        if permits and not failed_at:
+            failed_at.append(lab.seconds + 5)
+            lab.after(5, faults.not_ready, lab, "w-3")
+        if any("revokedAt" in permit for permit in permits):
+            revoked_at.append(lab.seconds)
+        return send()
+
+    lab.around_write = write
+    run_slowly(lab, monkeypatch, 40, until=lambda: revoked_at)
+    assert revoked_at[0] - failed_at[0] < 35

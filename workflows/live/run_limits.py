@@ -1,0 +1,38 @@
+"""The warnings of `plan`, `status` and `submit` about a rollout that one run will not finish."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.lease_state import with_history
+from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.verdict import Finding
+from workflows.live.insight import Insight, Level
+from workflows.live.progress import time_left
+from workflows.live.situation import Situation
+
+
+def run_limits(now: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:
+    for finding in _findings(now, deadline):
+        impact = " ".join(f"{_capitalized(remedy.text)}." for remedy in finding.remedies)
+        what = _capitalized(finding.text)
+        yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=what, impact=impact)
+
+
+def _findings(now: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
+    """`deadline` applies if the steps enforce none. It defaults to that of the installed WorkflowTemplate."""
+    poll = replace(now.in_run_scope, memory=with_history(now.poll.memory, now.ledger))
+    snapshot, run, progress = poll.snapshot, now.live, now.ledger.progress
+    used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
+    done = 0
+    if run and progress and now.ledger.progress_run == run.uid:
+        used -= progress.waited + (snapshot.taken_at - (progress.waiting_since or snapshot.taken_at))
+        done = progress.replaced
+    left = time_left(now.in_run_scope, now.usual)
+    limit = poll.parameters.deadline or deadline or now.mode.deadline
+    yield from past_the_deadline(poll, limit, used, left.time if left else None)
+    yield from fills_the_workflow(poll, done)
+
+
+def _capitalized(text: str) -> str:
+    return text[:1].upper() + text[1:]

@@ -1,0 +1,28 @@
+"""Look at the cluster once, to warn if the run that is being submitted will not finish the rollout."""
+
+from datetime import timedelta
+
+from guards.core.lease_state import with_history
+from guards.core.poll import Poll
+from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
+from guards.core.run_state import RunState
+from guards.core.verdict import Finding
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import KubeError
+from guards.kube.api.client import Client
+from guards.kube.lease.lock import LeaseLock
+from workflows.live.mode import installed_mode
+from workflows.terminal.options import Target
+
+
+def limits_ahead(client: Client, target: Target) -> list[Finding]:
+    try:
+        mode = installed_mode(client, target.namespace, target.parameters)
+        parameters = mode.applied_to(target.parameters, target.given)
+        snapshot = Observer(client, client, parameters).poll()
+        stored, _ = LeaseLock(client, client, parameters).peek()
+    except KubeError:
+        return []  # submitting needs no right to read the cluster, and the run gives the same warnings
+    poll = Poll(snapshot, with_history(RunState(started_at=snapshot.taken_at), stored), parameters)
+    deadline = parameters.deadline or mode.deadline
+    return [*past_the_deadline(poll, deadline, timedelta(0)), *fills_the_workflow(poll, 0)]
