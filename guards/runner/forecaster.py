@@ -33,6 +33,7 @@ class Forecaster:
             message = urgent_message(poll, f"{finding.rule} {finding.key}", finding)
             if message.id not in self._logged:
                 self._logged.add(message.id)
+                self.session.renew_and_store(poll)  # the delivery must not be noted under the previous run's name
                 self.journal.line(poll.now, finding)
                 announce_wait(self.cluster, self.clock, poll, message)
             # An alert is kept firing only during the first machine, or it would last for days.

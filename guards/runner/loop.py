@@ -25,6 +25,7 @@ from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.probes.prober import LONGEST, SLOW, Prober
+from guards.runner.forecaster import Forecaster
 from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.host_keeper import HostKeeper
 from guards.runner.notifier import Notifier
@@ -171,10 +172,11 @@ def supervise(
     snapshot = first
     scope = session.step
     announced: set[str] = set()
+    forecaster = Forecaster(poller.observer.cluster, poller.clock, poller.journal, session, notifier)
     recorded: dict[str, Observed] | None = None
     gatekeeper, host_keeper = _keepers(poller, session)
     while True:
-        poll = advance(session.caught_up(memory), snapshot, poller.observer.parameters)
+        poll = forecaster.announce(advance(session.caught_up(memory), snapshot, poller.observer.parameters))
         if poll.memory.progress != memory.progress:
             poller.observer.pace.forgive()
         if gatekeeper is not None:

@@ -309,6 +309,9 @@ quorum-hold:
 required-condition:
   means: A Ready machine counts as unavailable, because one of `requiredConditions` is not True.
   do: Check whatever sets the condition. If only workers have it, require it as `workers:TYPE`.
+run-limit:
+  means: One run will probably not finish the rollout, because it outlasts `argo.deadline`, or its hooks fill the Workflow.
+  do: Raise `argo.deadline` or merge hooks before a run starts. Otherwise, submit another run when this one has failed.
 stuck-deletion:
   means: A Machine has been in deletion for `stuckAfter`, or for the timeout if that is shorter.
   do: Follow the printed remedies from the top.

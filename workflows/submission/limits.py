@@ -7,9 +7,9 @@ from guards.core.poll import Poll
 from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding
+from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
-from guards.kube.api.client import Client
 from guards.kube.lease.lock import LeaseLock
 from workflows.live.mode import installed_mode
 from workflows.terminal.options import Target

@@ -45,6 +45,8 @@ class Sizes(NamedTuple):
     """The number of files in the larger tree for the verify benchmark."""
     planned: int = 20_000
     """The number of files in the larger tree for the benchmark of `plan --git`."""
+    probed: tuple[int, int] = (60, 600)
+    """The machines of the two clusters whose preconditions are evaluated, in multiples of 30."""
 
 
 def seconds(samples: Sequence[float]) -> str:

@@ -21,6 +21,7 @@ SMALL = Sizes(
     storm=0.2,
     manifests=10,
     planned=50,
+    probed=(30, 30),
 )
 
 

@@ -5,7 +5,7 @@ With a namespace for each Node, that makes the preconditions list every volume, 
 """
 
 import json
-import time
+from threading import Event
 from urllib.parse import parse_qs, urlsplit
 
 from tests.support.api.faulty import Reply, Request, reply
@@ -53,7 +53,7 @@ class Workload(Source):
             self._lists.setdefault((plural, namespace), []).append(item[:-1])
 
     def _answer(self, request: Request) -> Reply:
-        time.sleep(self.delay)
+        Event().wait(self.delay)
         url = urlsplit(request.path)
         *_, scope, namespace, plural = url.path.split("/")
         if plural not in SHAPES:

@@ -11,9 +11,9 @@ from guards.simulator.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
 from workflows.live.insight import Level
+from workflows.live.insights import insights
 from workflows.plan.ahead import Ahead, look_ahead
 from workflows.plan.concerns import concerns
-from workflows.live.insights import insights
 from workflows.submission.limits import limits_ahead
 from workflows.terminal.target import Target
 
