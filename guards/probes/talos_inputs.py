@@ -2,7 +2,7 @@
 and the bootstrap provider. Each function returns nothing if the caller may not read its objects.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from guards.core.model import Pool
 from guards.judge.successor import NOWHERE, SERVER_KEYS, Part
@@ -30,24 +30,27 @@ def servers(context: Context, pool: Pool, template: Part) -> tuple[Part, ...] | 
 
 
 def _servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
-    def listed(group: str, kind: str, namespace: str = "") -> dict[str, Object]:
-        return dict(context.listed(context.cluster.discovered(group, kind), namespace))
+    def listed(group: str, kind: str) -> Mapping[str, Object]:
+        return context.listed(context.cluster.discovered(group, kind), "")
 
     known = listed(SIDERO, "Server")
     if pinned := template.spec.text("serverRef", "name"):
         names = [pinned]
     else:
         of_class = listed(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
-        machines = {each.name for each in context.snapshot.machines_in(pool)}
-        holders = listed(INFRASTRUCTURE, "MetalMachine", context.namespace).values()
-        of_pool = (each for each in holders if machine_of(each, context.namespace) in machines)
-        own = {text(each, "spec", "serverRef", "name") for each in of_pool}
+        server_of = context.once(_servers_by_machine)
+        own = {server_of.get(machine.name) for machine in context.snapshot.machines_in(pool)}
         names = [name for name in texts(of_class, "status", "serversInUse") if name in own]
         names += texts(of_class, "status", "serversAvailable")
     for name, item in ((name, known[name]) for name in names if name in known):
         if pinned or (flag(item, "spec", "accepted") and not (flag(item, "spec", "cordoned") or is_deleting(item))):
             spec = {key: value for key, value in mapping(item, "spec").items() if key in SERVER_KEYS}
             yield Part("Server", name, written(spec, NOWHERE))
+
+
+def _servers_by_machine(context: Context) -> dict[str, str]:
+    holders = context.listed(context.cluster.discovered(INFRASTRUCTURE, "MetalMachine"), context.namespace)
+    return {machine_of(item, context.namespace): text(item, "spec", "serverRef", "name") for item in holders.values()}
 
 
 def environments(context: Context) -> dict[str, Part]:

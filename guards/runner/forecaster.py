@@ -1,13 +1,11 @@
-"""Announce that a run will not finish its rollout, in the log, as an Event and as a notification."""
+"""Announce that a run will not finish its rollout, in the log and as a notification."""
 
 from dataclasses import dataclass, field
 
 from guards.core.poll import Poll
 from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
-from guards.core.rollout.messages.notifications import urgent_message
+from guards.core.rollout.messages.notifications import forecast_message
 from guards.core.rollout.rules.waiting import active_time
-from guards.kube.capi.events import announce_wait
-from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.runner.notifier import Notifier
 from guards.runner.session import Session
@@ -15,8 +13,6 @@ from guards.runner.session import Session
 
 @dataclass
 class Forecaster:
-    cluster: ManagementCluster
-    clock: Clock
     journal: Journal
     session: Session
     notifier: Notifier | None
@@ -30,14 +26,10 @@ class Forecaster:
             *fills_the_workflow(poll, poll.memory.replaced),
         ]
         for finding in findings:
-            message = urgent_message(poll, f"{finding.rule} {finding.key}", finding)
-            if message.id not in self._logged:
-                self._logged.add(message.id)
-                self.session.renew_and_store(poll)  # the delivery must not be noted under the previous run's name
+            if finding.key not in self._logged:
+                self._logged.add(finding.key)
                 self.journal.line(poll.now, finding)
-                announce_wait(self.cluster, self.clock, poll, message)
-            # An alert is kept firing only during the first machine, or it would last for days.
-            is_known = poll.memory.told.get(message.id) and (poll.memory.replaced or poll.memory.updated_machines)
-            if self.notifier is not None and not is_known:
-                poll = self.notifier.tell(poll, [message])
-        return poll
+                self.session.renew_and_store(poll)  # the delivery must not be noted under the previous run's name
+        if self.notifier is None:
+            return poll
+        return self.notifier.tell(poll, [forecast_message(poll, finding) for finding in findings])

@@ -172,7 +172,7 @@ def supervise(
     snapshot = first
     scope = session.step
     announced: set[str] = set()
-    forecaster = Forecaster(poller.observer.cluster, poller.clock, poller.journal, session, notifier)
+    forecaster = Forecaster(poller.journal, session, notifier)
     recorded: dict[str, Observed] | None = None
     gatekeeper, host_keeper = _keepers(poller, session)
     while True:

@@ -53,35 +53,39 @@ def test_estimated_size_matches_the_compressed_nodes():
     assert 100 * bytes_per_machine(make_poll(**README).parameters, "workers/w") == pytest.approx(size, rel=0.1)
 
 
-def pages_before_the_first_permit(lab, **parameters):
-    pages = []
-    lab.before_first_grant(lambda: pages.extend(lab.urgent))
+def forecasts_before_the_first_permit(lab, **parameters):
+    def sent():
+        return [message for message in lab.messages if message.event == "forecast"]
+
+    forecasts = []
+    lab.before_first_grant(lambda: forecasts.extend(sent()))
     run = lab.run(until=lambda: lab.removed, **parameters)
-    assert lab.urgent == pages
-    assert len(run.logged("run-limit").splitlines()) == len(pages)
-    return pages
+    assert not lab.urgent
+    assert sent() == forecasts
+    assert len(run.logged("run-limit").splitlines()) == len(forecasts)
+    return forecasts
 
 
 @pytest.mark.thorough
 def test_run_announces_its_deadline_once():
-    (page,) = pages_before_the_first_permit(Lab("cp"), deadline="1h")
-    assert "set argo.deadline to 3h" in page.text
+    (forecast,) = forecasts_before_the_first_permit(Lab("cp"), deadline="1h")
+    assert "set argo.deadline to 3h" in forecast.text
 
 
 @pytest.mark.thorough
 def test_run_announces_the_deadline_that_argo_enforces():
     lab = Lab("cp")
     lab.workflow_spec = {"activeDeadlineSeconds": 3600}
-    assert pages_before_the_first_permit(lab)
+    assert forecasts_before_the_first_permit(lab)
 
 
 @pytest.mark.thorough
 def test_run_that_fits_announces_nothing():
-    assert not pages_before_the_first_permit(Lab("cp"), deadline="2h")
+    assert not forecasts_before_the_first_permit(Lab("cp"), deadline="2h")
 
 
 @pytest.mark.thorough
 def test_run_announces_a_full_workflow(monkeypatch):
     monkeypatch.setattr("guards.core.rollout.messages.forecast.ROOM", 6000)
-    (page,) = pages_before_the_first_permit(Hooked("cp"))
-    assert "about 2 of the 3 machines" in page.text
+    (forecast,) = forecasts_before_the_first_permit(Hooked("cp"))
+    assert "about 2 of the 3 machines" in forecast.text

@@ -76,7 +76,7 @@ def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
                 ended(world, result)
             assert step(world, to, "report").exit is result.exit
     marks = [(tries[0].event, [each.repeat for each in tries]) for tries in to.tries.values()]
-    assert {event for event, _ in marks} == set(Event) - {Event.HELD, Event.DRILL}  # enforce mode, and drills
+    assert {event for event, _ in marks} == set(Event) - {Event.HELD, Event.DRILL, Event.FORECAST}  # tested elsewhere
     assert marks == [(event, [False, True, True]) for event, _ in marks]
     return dict(to.tries)
 
