@@ -29,7 +29,7 @@ spec:
       enum: [all, control-plane, workers]
       value: all
     - name: maxConcurrentUnavailable
-      description: Maximum number of machines per scope that may be unavailable or deleting at the same time.
+      description: Maximum number of machines per scope that may be unavailable or deleting at the same time. A larger value does not speed up one pool, or pools with hooks or storage steps.
       value: "1"
     - name: pollInterval
       description: Maximum time between polls. A watch event triggers an earlier poll.

@@ -30,7 +30,7 @@ BUGS = (
         T + "done.py::test_step_does_not_complete_until_the_pool_has_the_right_number_of_ready_up_to_date_machines[too-few]"),
     Bug("done-not-ready", DONE, "    if down:\n", "    if False:\n",
         T + "done.py::test_step_does_not_complete_until_the_pool_has_the_right_number_of_ready_up_to_date_machines[not-ready]"),
-    Bug("done-empty-scope", DONE, "        if not pools:\n", "        if False:\n",
+    Bug("done-empty-scope", DONE, "if not snapshot.pools_of(scope)]", "if False]",
         T + "done.py::test_workers_step_does_not_report_success_if_it_finds_no_worker_pool"),
     Bug("done-old-set", DONE, "return reasons or list(pool.unfinished)", "return reasons",
         T + "done.py::test_old_machine_set_with_replicas_prevents_completion"),
