@@ -64,7 +64,13 @@ def nothing(found: Plan | Commits) -> str:
     if found.unread:
         verdict = "not feasible, and " if found.exit else ""
         return f"{found.commits}: {verdict}cannot tell whether machines are replaced; not read: {few(found.unread)}"
-    return f"{found.commits}: {'not feasible, although ' if found.exit else ''}no machine is replaced"
+    verdict = "not feasible, although " if found.exit else ""
+    return f"{found.commits}: {verdict}no machine is replaced{_assumption(found)}"
+
+
+def _assumption(plan: Plan | Commits) -> str:
+    charts = plan.application_charts
+    return f"; {plural(len(charts), 'application chart')} not rendered ({few(charts)})" if charts else ""
 
 
 def _hosts(found: Plan | Commits) -> str:
@@ -98,7 +104,7 @@ def headline(plan: Plan) -> str:
     idle = plan.exit == 0 and (plan.decision not in ("", Decision.ROLL) or not plan.pools)
     unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
     if idle and not plan.removals:
-        return f"cannot tell whether machines are replaced{unread}" if unread else plan.sentence
+        return f"cannot tell whether machines are replaced{unread}" if unread else plan.sentence + _assumption(plan)
     counts = [(each, _count(each) if plan.looked_at and not _is_unseen(each) else each.replicas) for each in plan.pools]
     rolling = [count for each, count in counts if each.strategy != ON_DELETE]
     waiting = [count for each, count in counts if each.strategy == ON_DELETE]
@@ -119,7 +125,7 @@ def headline(plan: Plan) -> str:
     if plan.commits and plan.exit == 0:
         unchecked += OFFLINE[1:] if plan.looked_at else OFFLINE
     not_checked = f"; not checked: {', '.join(unchecked)}" if unchecked else ""
-    return f"{feasible}: {what}{unknown}{unread}{not_checked}"
+    return f"{feasible}: {what}{unknown}{unread}{_assumption(plan)}{not_checked}"
 
 
 def _is_unseen(pool: PoolPlan) -> bool:

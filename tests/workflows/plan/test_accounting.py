@@ -26,7 +26,7 @@ def item(api: str, kind: str, name: str, body: str = "") -> str:
 
 
 def release(more: str = "", name: str = "web") -> str:
-    chart = "chart: {spec: {chart: web, version: 1.0.0, sourceRef: {kind: HelmRepository, name: charts}}}"
+    chart = "chart: {spec: {chart: capi-cluster, version: 1.0.0, sourceRef: {kind: HelmRepository, name: charts}}}"
     return item("helm.toolkit.fluxcd.io/v2", "HelmRelease", name, f"spec: {{interval: 5m, {chart}{more}}}")
 
 
@@ -178,7 +178,74 @@ UNREAD = {
     "listed variable of a pool": edit(ENCRYPTED | {SETTINGS: "unrelated: ['*']"}, "site.yaml", "data:a", "data:c"),
 }  # fmt: skip
 LISTED = {SETTINGS: "unrelated: [apps]"}
+
+
+def shop(more=""):
+    return release(more, "shop").replace("capi-cluster", "shop")
+
+
+def bump(text, **more):
+    return app(text, "1.0.0", "1.0.1", **more)
+
+
+def listed(case):
+    return case[0] | LISTED, case[1]
+
+
+SHOP = TREE | {
+    "apps/a.yaml": shop().replace("chart: shop", "chart: ./shop").replace("HelmRepository", "GitRepository"),
+    "shop/Chart.yaml": "apiVersion: v2\nname: shop\nversion: 1.0.0\n",
+    "shop/templates/a.yaml": "{{- if .Values.a }}\n" + DEPLOYMENT + "{{- end }}\n",
+    "shop/values.yaml": "a: 1",
+}
+ADD_ON = item("addons.cluster.x-k8s.io/v1alpha1", "HelmChartProxy", "a", "spec: {chartName: dns, version: 1.0.0}")
+EXTENSION = item("runtime.cluster.x-k8s.io/v1beta2", "ExtensionConfig", "a", "spec: {clientConfig: {service: {name: a, namespace: flux-system}}}").replace("flux-system", "''", 1)  # fmt: skip
+POLICY = item("image.toolkit.fluxcd.io/v1", "ImagePolicy", "size", "spec: {policy: {semver: {range: 1.x}}}")
+MARKED = TREE | {"lab/all.yaml": CLUSTER.replace("replicas: 4", 'replicas: 4 # {"$imagepolicy": "flux-system:size"}')}
+SCALED = CLUSTER.replace(WAVE, f"{WAVE}\n    cluster.x-k8s.io/cluster-api-autoscaler-node-group-max-size: '5'")
+INFLATED = "helmCharts: [{name: shop, namespace: shop, version: 1.0.0}]\n"
+BUILD = "apps/kustomization.yaml"
+UNREAD |= {
+    "chart named for a cluster": bump(shop().replace("chart: shop", "chart: openstack-cluster")),
+    "chart with the values of a cluster": bump(shop(", values: {controlPlane: {size: 3}}")),
+    "chart with such values in a map": bump(shop(FROM_MAP), b=MAP.replace("a: 1", "nodeGroups: []")),
+    "chart in the namespace of a pool": bump(shop(", targetNamespace: default")),
+    "chart in the namespace of a provider": bump(shop(", targetNamespace: cabpt-system")),
+    "chart in the namespace of an extension": edit(TREE | {"apps/a.yaml": shop(), "lab/a.yaml": EXTENSION}, "apps/a.yaml", "1.0.0", "2"),
+    "chart in the folder of a pool": added("lab/shop.yaml", shop()),
+    "chart without a pool in the tree": edit({"a.yaml": shop()}, "a.yaml", "1.0.0", "2"),
+    "chart that may make variables": edit(TREE | {"by.yaml": FROM_SECRET + flux("apps", "apps"), "apps/a.yaml": shop()}, "apps/a.yaml", "1.0.0", "2"),
+    "chart that was a cluster's": app(release(name="shop"), "capi-cluster", "shop"),
+    "chart with a host": edit(SHOP | {"shop/templates/b.yaml": HOST}, "shop/values.yaml", "1", "2"),
+    "chart with an applier": edit(SHOP | {"shop/templates/b.yaml": shop()}, "shop/values.yaml", "1", "2"),
+    "chart with a cluster as a dependency": edit(SHOP, "shop/Chart.yaml", "version", "dependencies: [{name: aws-cluster}]\nversion"),
+    "chart beside a remote base": edit(TREE | {BUILD: INFLATED + "resources: ['https://example.org/a?ref=1']"}, BUILD, "=1", "=2"),
+    "chart of a cluster that is not applied": bump(release(), kustomization="resources: [b.yaml]", b=DEPLOYMENT),
+    "add-on for machines": bump(ADD_ON.replace("dns", "cluster-autoscaler")),
+    "listed values of a chart": listed(edit(TREE | {"lab/a.yaml": release(FROM_MAP), "apps/a.yaml": MAP}, "apps/a.yaml", "a: 1", "a: 2")),
+    "listed release of a local chart": listed(edit(SHOP | {"shop/templates/b.yaml": HOST}, "apps/a.yaml", "5m", "5m, values: {a: 2}")),
+    "listed namespace of two charts": listed(edit(TREE | {"apps/a.yaml": (item("v1", "Namespace", "x") + shop(", targetNamespace: x")), "lab/a.yaml": release(", targetNamespace: x")}, "apps/a.yaml", "Namespace", "Service")),
+    "listed autoscaler": listed(edit(TREE | {"lab/all.yaml": SCALED, "apps/a.yaml": DEPLOYMENT.replace("{image", "{args: [clusterapi], image")}, "apps/a.yaml", ":1", ":2")),
+    "image policy of a pool": edit(MARKED | {"apps/a.yaml": POLICY}, "apps/a.yaml", "1.x", "2.x"),
+    "runtime extension": app(DEPLOYMENT, "web:1", "web:2", b=EXTENSION),
+    "omitted size of a topology": (topology.TREE | topology.changed("lab.yaml", "name: one", "name: one\n        replicas: 3"), {"lab.yaml": topology.TREE["lab.yaml"]}),
+    "workflow that rewrites a pool": added(CI, "run: sed -i s/1/2/ $ROOT/lab/all.yaml\n"),
+    "version of a reusable workflow": edit(TREE | APP | {CI: "uses: a/b/.github/workflows/helm.yml@v1\n"}, CI, "v1", "v2"),
+}  # fmt: skip
+ASSUMED = {
+    "remote": bump(shop()),
+    "values in a map": app(MAP, "a: 1", "a: 2", b=shop(FROM_MAP)),
+    "local": edit(SHOP, "shop/templates/a.yaml", "web:1", "web:2"),
+    "in a kustomization": edit(TREE | {BUILD: INFLATED}, BUILD, "1.0.0", "2"),
+    "add-on": bump(ADD_ON),
+    "cluster of storage": bump(shop().replace("chart: shop", "chart: rook-ceph-cluster")),
+    "not applied": bump(shop(), kustomization="resources: [b.yaml]", b=DEPLOYMENT),
+}
 CLEAR = {
+    "pinned action": (*edit(TREE | APP | {CI: "- uses: a/b@v1\n- run: kubectl apply\n"}, CI, "v1", "0a1b # v2"), "unrelated"),
+    "schedule of a bot": (*edit(TREE | APP | {CI: "cron: 1\nfile: renovate.json\n", ".github/renovate.json": '{"flux": 1}'}, CI, "1", "2"), "unrelated"),
+    "image policy of something else": (*edit(MARKED | {"apps/a.yaml": POLICY.replace("size", "web")}, "apps/a.yaml", "1.x", "2.x"), "unrelated"),
+    "listed remote base": (*listed(UNREAD["remote base"]), "unrelated"),
     "script beside a deployment": (*edit(TREE | APP | DEPLOY | {"lint.sh": "yamllint a\n"}, "lint.sh", " a", " b"), "unrelated"),
     "Deployment beside a script": (*app(DEPLOYMENT, "web:1", "web:2", b=SCRIPT, c=JOB), "unrelated"),
     "documentation": (*added("docs/a.md", CLUSTER), "unrelated"),
@@ -221,6 +288,20 @@ def test_change_that_cannot_reach_a_machine_gets_the_all_clear(case: str, tmp_pa
     before, after, status = CLEAR[case]
     found = of_files(compare(tmp_path, before, after))
     assert (found.exit, found.unread, found.clusters, statuses(found)) == (0, (), (), dict.fromkeys(after, status))
+
+
+@pytest.mark.parametrize("case", ASSUMED)
+def test_all_clear_for_the_chart_of_an_application_states_its_assumption(case, tmp_path):
+    plan = of_files(compare(tmp_path, *ASSUMED[case]))
+    assert plan.unread == ()
+    assert f"{NONE}; 1 application chart not rendered" in next(screen(plan, 200))[0]
+
+
+def test_plan_that_names_machines_states_the_assumption_too(tmp_path):
+    before, after = ASSUMED["remote"]
+    plan = of_files(compare(tmp_path, before, after | newer("workers")))
+    assert plan.clusters
+    assert "1 application chart not rendered (HelmRelease flux-system/shop)" in "".join(markdown(plan))
 
 
 def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -> None:
@@ -291,7 +372,7 @@ CHART = {
     "chart/templates/all.yaml": CLUSTER,
     "app.yaml": application(source="path: chart"),
 }
-LOCAL = release().replace("chart: web", "chart: ./chart").replace("HelmRepository", "GitRepository")
+LOCAL = release().replace("chart: capi-cluster", "chart: ./chart").replace("HelmRepository", "GitRepository")
 LIBRARY = {
     "chart/Chart.yaml": CHART["chart/Chart.yaml"] + "dependencies: [{name: a, version: '>=1.0.0'}]\n",
     "chart/charts/a/Chart.yaml": "apiVersion: v2\nname: a\nversion: 2.0.0\n",

@@ -9,6 +9,8 @@ Reading order:
 - `differences`: the objects that differ.
 - `kinds`, `machines` and `topology`: which differences are understood.
 - `consumers`: what depends on a ConfigMap, a Secret or a Flux source.
+- `steering`: what an autoscaler, a runtime extension or an image automation rewrites.
+- `charts`: which unrendered charts are assumed to be applications.
 - `loose`, `programs` and `config_file`: the files that no applier reads.
 
 What has not changed is a constant, and is not examined.

@@ -6,6 +6,7 @@ from functools import cache, partial
 
 from guards.core.wording import few
 from workflows.plan.accounting import appliers, topology
+from workflows.plan.accounting.charts import ChartJudge
 from workflows.plan.accounting.config_file import config_files
 from workflows.plan.accounting.consumers import Consumers
 from workflows.plan.accounting.differences import differences
@@ -15,6 +16,7 @@ from workflows.plan.accounting.machines import Machines, of_controllers
 from workflows.plan.accounting.model import Account, Blind, Difference, Doubt, Range, Status, doubt_about
 from workflows.plan.accounting.programs import deploying
 from workflows.plan.accounting.readers import Reader, readers
+from workflows.plan.accounting.steering import IMAGE_AUTOMATION
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.findings import Finding
 from workflows.verify.objects import Object, grouped
@@ -33,12 +35,15 @@ class Accounting:
         """The warnings that are no doubts."""
         self.touched: set[str] = set()
         """The labels of the appliers whose files or manifests have changed."""
+        self.assumed: dict[str, set[str]] = {}
+        """The unrendered charts that are assumed to be applications, each with the changed files that reach it."""
         self._silenced: list[Doubt] = []
         self._read: dict[str, Account] = {}
         """The account of each file that has been followed, unless a difference or a doubt says more."""
         self._seen: set[tuple[int, int, Blind | None]] = set()
         trees = commits.after, commits.before
         self._consumers = [Consumers(tree) for tree in trees]
+        self._charts = {id(tree): ChartJudge(tree) for tree in trees}
         self._made = grouped((each.by.root.place, (tree, each)) for tree in trees for each in tree.appliers if each.by)
 
     def follow(self) -> None:
@@ -86,7 +91,7 @@ class Accounting:
                 elif isinstance(entry, Finding):
                     self.findings.append(entry)
                 elif isinstance(entry, Doubt):
-                    (self._silenced if self._is_silenced(entry) else self.doubts).append(entry)
+                    self._weigh(entry)
                 elif (key := (id(entry.applier), id(entry.item), entry.blind)) not in self._seen:
                     self._seen.add(key)
                     self.differences.append(entry)
@@ -94,29 +99,59 @@ class Accounting:
 
     def _followed(self, difference: Difference) -> Iterator[Doubt | Difference]:
         item, role = difference.item, role_of(difference.item)
-        if role is Role.MACHINE:
+        charts = self._charts[id(self.commits.after)]
+        if all(map(charts.is_harmless_add_on, difference.versions)):
+            self.assumed.setdefault(str(item), set()).update(difference.files)
+        elif role is Role.MACHINE:
             yield from self.machines.doubts(difference)
         elif role is Role.APPLIER:
             made = [each for version in difference.versions for each in self._made.get(version.root.place, ())]
-            yield from appliers.of_manifest(difference, made)
+            yield from appliers.of_manifest(self.commits, difference, made)
         elif role is Role.UNKNOWN:
             yield doubt_about(difference, f"{difference.verb}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
             if role is not Role.SOURCE and item.name != SETTINGS and any(map(names_machines, difference.versions)):
                 yield doubt_about(difference, f"{difference.verb}, and names Cluster API, a provider or a host")
-            elif role is not Role.SOURCE:
+            if role is not Role.SOURCE:
                 for consumers, applied in zip(self._consumers, (difference.now, difference.was), strict=True):
                     yield from consumers.of_workloads(difference, applied) if applied else ()
             is_removed = difference.now is None or bool(difference.blind and difference.blind.may_delete)
-            if role is not Role.APPLICATION or (item.kind == "Namespace" and is_removed):
+            if (
+                role is not Role.APPLICATION
+                or item.group == IMAGE_AUTOMATION
+                or (item.kind == "Namespace" and is_removed)
+            ):
                 for consumers, applied in zip(self._consumers, (difference.now, difference.was), strict=True):
                     yield from consumers.of(difference, applied) if applied else ()
 
-    def _is_silenced(self, doubt: Doubt) -> bool:
-        """The user has listed what may differ, or every file that may be the cause."""
-        is_listed = self.commits.is_listed
-        is_caused = bool(doubt.files) and all(map(is_listed, doubt.files))
-        return not doubt.is_firm and (is_caused or is_listed(doubt.affects.path if doubt.affects else doubt.at.path))
+    def _weigh(self, doubt: Doubt) -> None:
+        """Keep the doubt, unless all that may differ is listed as unrelated or is the chart of an application."""
+        are_applications = (
+            self._charts[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.sides
+        )
+        if doubt.is_firm:
+            self.doubts.append(doubt)
+        elif all(map(self.commits.is_listed, self._affected_paths(doubt))):
+            self._silenced.append(doubt)
+        elif doubt.sides and all(are_applications):
+            for _, applier in doubt.sides:
+                self.assumed.setdefault(str(applier.by or applier.label), set()).update(doubt.files)
+        else:
+            self.doubts.append(doubt)
+
+    def _affected_paths(self, doubt: Doubt) -> set[str]:
+        """Return the files that define what may differ. Which file causes the difference does not matter."""
+        paths: set[str] = set()
+        sides = list(doubt.sides)
+        visited = set()
+        for tree, applier in sides:  # grows by the appliers that these apply, which can form a cycle
+            if applier not in visited:
+                visited.add(applier)
+                paths.update(appliers.unrendered_paths(tree, applier, doubt.files))
+                for item in applier.objects:
+                    paths.add(item.path)
+                    sides += self._made.get(item.root.place, ())
+        return paths or {doubt.affects.path if doubt.affects else doubt.at.path}
 
     def accounts(self) -> list[Account]:
         """Return the status of each changed file. The worst entry decides."""
@@ -128,11 +163,14 @@ class Accounting:
         of_machines = {
             path
             for each in self.differences
-            if role_of(each.item) is Role.MACHINE and each.applier.reached
+            if role_of(each.item) is Role.MACHINE and each.applier.reached and str(each.item) not in self.assumed
             for path in each.files
         }
         for path in {path for doubt in self._silenced for path in doubt.files} - of_machines:
-            found[path] = Account(path, Status.UNRELATED, "it, or all that it may change, is listed as unrelated")
+            found[path] = Account(path, Status.UNRELATED, "all that it may change is listed as unrelated")
+        for name, paths in self.assumed.items():
+            why = f"{name} is not rendered, and is assumed to be an application"
+            found |= {path: Account(path, Status.UNRELATED, why) for path in paths - of_machines}
         for doubt in reversed(self.doubts):
             is_named = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
             why = doubt.text if is_named else f"{doubt.name}: {doubt.text}"

@@ -1,13 +1,14 @@
 """Decide what a change of an applier, or of its files, can do beyond the objects that were rendered."""
 
+import os
 from collections.abc import Iterator
 from dataclasses import replace
 
 from workflows.plan.accounting.builds import copies_values
 from workflows.plan.accounting.fields import is_under, leaves, meaningful
-from workflows.plan.accounting.model import Blind, Difference, Doubt, Range, doubt_about
+from workflows.plan.accounting.model import Blind, Difference, Doubt, Paths, Range, Side, doubt_about
 from workflows.plan.accounting.readers import Reader
-from workflows.verify.appliers.model import Applier
+from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.edits.values import Path, dotted
 from workflows.verify.kustomize.build import Build
 from workflows.verify.rules.pruned import has_machines
@@ -56,9 +57,18 @@ def unrendered(tree: Tree, applier: Applier) -> str:
     return f"not all its sources are rendered ({applier.elsewhere})" if applier.elsewhere else ""
 
 
-def needs_helm(tree: Tree, applier: Applier) -> bool:
-    """Return whether `--helm` would render more of what the applier applies."""
-    return not tree.charts.renders and any(build.is_chart and not build.by_plugin for build in applier.builds)
+def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
+    """Yield the path that stands for each unrendered part: a local chart or folder, or what names a remote one."""
+    if applier.by and applier.elsewhere:
+        yield applier.by.path
+    for build in applier.builds:
+        if build.is_chart:  # without a manifest, one applier stands for all the charts that nothing refers to
+            folders = [build.folder] if applier.by else map(tree.charts.of, changed)
+            yield from (os.path.normpath(f"{folder}/Chart.yaml") for folder in folders if folder)
+        elif build.by_plugin:
+            yield build.folder
+        else:
+            yield from (problem.place.path for problem in build.problems if problem.rule == "unread")
 
 
 def _of_chart(tree: Tree, applier: Applier, build: Build) -> str:
@@ -85,8 +95,7 @@ def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
     # A manifest beside unrendered ones changes only itself, unless kustomize copies its values.
     is_contained = not is_redirected and reader.files == reader.resources and not any(map(_copies, reader.sides))
     if why and not is_contained:
-        has_chart = any(needs_helm(*side) for side in reader.sides)
-        return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm, needs_helm=has_chart)
+        return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm, sides=reader.sides)
     by = reader.applier.by
     is_removed_application = by is not None and by.kind == "Application" and reader.is_edited and reader.now is None
     if is_removed_application and any(each.is_host for each in reader.applier.objects):
@@ -95,7 +104,7 @@ def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
     for path in (each for each in fields if not is_under(each, _FOLLOWED)):
         text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
         if is_under(path, _OF_THE_CONTENT) or any(build.is_chart for build in reader.applier.builds):
-            return Doubt(label, reader.at, text, reader.upstream, is_firm=is_firm)
+            return Doubt(label, reader.at, text, reader.upstream, is_firm=is_firm, sides=reader.sides)
         return Blind(label, reader.at, text, reader.upstream)
     return None
 
@@ -146,7 +155,7 @@ def _has_changed(commits: Range, path: str, key: str) -> bool:
     return now != was
 
 
-def of_manifest(difference: Difference, made: list[tuple[Tree, Applier]]) -> Iterator[Doubt]:
+def of_manifest(commits: Range, difference: Difference, made: list[tuple[Tree, Applier]]) -> Iterator[Doubt]:
     """Yield the doubt about an applier's manifest. `made` are the appliers that were rendered from it.
 
     `of_applier` judges those, so this is about what they do not cover.
@@ -154,10 +163,19 @@ def of_manifest(difference: Difference, made: list[tuple[Tree, Applier]]) -> Ite
     is_firm = any(applies_machines(each) for _, each in made)
     if difference.blind or not made:
         text = f"{difference.verb}, and nothing in this tree shows what it applies"
-        yield replace(doubt_about(difference, text), is_firm=is_firm)
+        yield replace(doubt_about(difference, text), is_firm=is_firm, sides=made or _unapplied(commits, difference))
     elif difference.item.kind == "ApplicationSet":
         is_open = any(each.elsewhere or (each.by and "{{" in repr(each.by.root.plain())) for _, each in made)
         edited = meaningful(*difference.versions) if difference.now and difference.was else {}
         if is_open or not all(is_under(path, _of_spec("generators template")) for path in edited):
             text = f"{difference.verb}, and not all that it generates is rendered"
-            yield replace(doubt_about(difference, text), is_firm=is_firm)
+            yield replace(doubt_about(difference, text), is_firm=is_firm, sides=made)
+
+
+def _unapplied(commits: Range, difference: Difference) -> list[Side]:
+    """Return the appliers that a manifest would be if somebody applied it by hand."""
+    sides = []
+    for item in difference.versions:
+        namespace = item.root.text("spec", "targetNamespace") or item.namespace
+        sides.append((commits.after, Applier(str(item), Engine.UNKNOWN, [], item, namespace, reached=False)))
+    return sides

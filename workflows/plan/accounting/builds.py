@@ -43,10 +43,10 @@ def blind_spots(commits: Range, reader: Reader) -> Iterator[tuple[Applied, Blind
 
 def copies_values(tree: Tree, build: Build) -> bool:
     """Return whether a change of one object can change another."""
-    return any(content.at(key) for _, content in _kustomizations(tree, build) for key in _COPYING)
+    return any(content.at(key) for _, content in kustomizations(tree, build) for key in _COPYING)
 
 
-def _kustomizations(tree: Tree, build: Build) -> list[tuple[str, Node]]:
+def kustomizations(tree: Tree, build: Build) -> list[tuple[str, Node]]:
     return [(folder, content) for folder in sorted(build.folders) if (content := tree.sources.kustomization(folder))]
 
 
@@ -70,7 +70,7 @@ def _rewritten(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> 
             text = "its replacements, vars or transformers are not evaluated"
             blind = Blind(applier.label, reader.at, text, reader.files | reader.upstream)
             yield from ((item, blind) for item in build.objects if may_rewrite(tree.sources, build, item))
-        contents = _kustomizations(tree, build)
+        contents = kustomizations(tree, build)
         keys = {key for _, content in contents for key in content.entries()} - _FOLLOWED - {*_COPYING}
         keys |= {"labels" for _, content in contents if any(each.at("fields") for each in content.items("labels"))}
         # These keys only tell kustomize what to do with the settings, so a manifest or a patch does not bring them in.
@@ -97,7 +97,7 @@ def _generated(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> 
     if reader.files == reader.resources:
         return
     for build in (each for each in applier.builds if not each.by_kustomize):
-        for folder, content in _kustomizations(tree, build):
+        for folder, content in kustomizations(tree, build):
             for kind, entry in ((kind, each) for key, kind in generators.KINDS.items() for each in content.items(key)):
                 named = [os.path.normpath(f"{folder}/{file}") for _, _, file in generators.sources(entry)]
                 files = commits.among(path for path in named if kind == "Secret" or not tree.sources.text(path))

@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cached_property
 
-from workflows.plan.accounting.appliers import TIMING, applies_machines, needs_helm, unrendered
+from workflows.plan.accounting import steering
+from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
 from workflows.plan.accounting.builds import variable_uses
 from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
 from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about
-from workflows.plan.accounting.readers import owner_of
 from workflows.verify.appliers.argo_cds import SETTINGS
-from workflows.verify.appliers.model import Applier
+from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.generators import HASHED
 from workflows.verify.objects import Object, grouped, same_namespace
 from workflows.verify.rules.references import secrets_of
@@ -42,12 +42,14 @@ class Consumers:
         item = applied[1]
         if item.kind == "Namespace":
             yield from self._of_namespace(difference)
+        elif item.group == steering.IMAGE_AUTOMATION:
+            yield from (_unseen(difference, target) for target in steering.by_image_automation(self._tree, item))
         elif role_of(item) is Role.SOURCE:
             yield from self._of_source(difference, item)
         else:
             yield from self._of_data(difference, applied)
 
-    def of_workloads(self, difference: Difference, applied: Applied) -> Iterator[Doubt]:
+    def of_workloads(self, difference: Difference, applied: Applied) -> Found:
         """Yield a doubt if the object is, or configures, a workload of which another part names machines.
 
         A Job may have its script in one ConfigMap, and its parameters in its own manifest or in another.
@@ -59,26 +61,31 @@ class Consumers:
         else:
             workloads = [applied] if _is_workload(item) else []
         for workload in workloads:
+            yield from (_unseen(difference, target) for target in steering.by_workload(self._tree, workload))
+            if workload is applied and names_machines(item):  # that is a doubt already
+                continue
             data = (each for name in sorted(_strings(workload[1])) for each in self._data.get(name, ()))
             for _, part in (workload, *(each for each in data if _are_neighbours(workload, each))):
                 if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
                     text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
-                    yield doubt_about(difference, text.replace(HASHED, ""))
-                    return
+                    yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=workload[1])
+                    break
 
     def _of_namespace(self, difference: Difference) -> Found:
         """The rule `teardown` judges the Clusters and pools of a Namespace that is removed."""
         name = difference.item.name
-        text = "is removed, and may take {} along"
-        for by, item in self._tree.applied:
-            if by.key(item)[2] == name and (item.is_host or role_of(item) is Role.UNKNOWN):
-                yield replace(doubt_about(difference, text.format(item)), is_firm=item.is_host)
-                return
-        for each in (one for one in self._tree.appliers if one.by):
-            is_deleted = each.by is not None and each.by.namespace == name and applies_machines(each)
-            if is_deleted or (name in (each.namespace, owner_of(each)[1]) and unrendered(self._tree, each)):
-                yield replace(doubt_about(difference, text.format(each.label)), is_firm=is_deleted)
-                return
+        doubt = doubt_about(difference, "is removed, and may take its objects along")
+        for applier, item in self._tree.applied:
+            if applier.key(item)[2] == name and (item.is_host or role_of(item) is Role.UNKNOWN):
+                yield replace(doubt, affects=item, is_firm=item.is_host)
+        for applier in self._tree.appliers:
+            if applier.by is None:
+                continue
+            # An applier that is deleted may prune its objects in any namespace.
+            loses_machines = applier.by.namespace == name and applies_machines(applier)
+            is_inside = name in (applier.namespace, applier.by.namespace)
+            if loses_machines or (is_inside and unrendered(self._tree, applier)):
+                yield replace(doubt, affects=applier.by, is_firm=loses_machines, sides=[(self._tree, applier)])
 
     def _of_source(self, difference: Difference, item: Object) -> Found:
         is_edit = difference.now and difference.was and not difference.blind
@@ -86,7 +93,9 @@ class Consumers:
             return
         appliers = [each for each in self._appliers.get(item.name, ()) if _refers(each, item)]
         for applier in appliers:
-            yield replace(_doubt(difference, applier, "and plan does not fetch it"), is_firm=applies_machines(applier))
+            yield replace(
+                self._doubt(difference, applier, "and plan does not fetch it"), is_firm=applies_machines(applier)
+            )
         others = [each for each in self._mentions.get(item.name, ()) if role_of(each[1]) in (Role.SOURCE, Role.UNKNOWN)]
         yield from (_unseen(difference, each) for each in others if each[1].key != item.key)
         if is_edit and not appliers and not others:
@@ -95,7 +104,9 @@ class Consumers:
     def _of_data(self, difference: Difference, applied: Applied) -> Found:
         item, keys = applied[1], _changed_keys(difference)
         if item.label(_OF_ARGO_CD) or (item.name == SETTINGS and not _are_health_checks(keys)):
-            yield doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
+            doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
+            sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
+            yield replace(doubt, sides=sides)
         if keys == set():
             return
         names = _names(item)
@@ -115,20 +126,25 @@ class Consumers:
         if self._has_its_own(applier, applied):
             return
         if why := unrendered(self._tree, applier):
-            yield replace(_doubt(difference, applier, f"and {why}"), needs_helm=needs_helm(self._tree, applier))
+            yield self._doubt(difference, applier, f"and {why}")
             return
         for entry, found in (each for build in applier.builds for each in build.supplied):
             if entry.text("name") not in _names(item) or (found and "" != owner.home != applier.home != ""):
                 continue  # another management cluster has an object of that name
             if any(build.is_chart for build in applier.builds):
                 if difference.blind or not _is_rendered_with(found, item):
-                    yield _doubt(difference, applier, "and the chart was not rendered with it")
+                    yield self._doubt(difference, applier, "and the chart was not rendered with it")
             elif difference.blind or not _is_rendered_with(found, item):
                 uses = variable_uses(applier)
                 yield from (_unseen(difference, (applier, each)) for each, texts in uses if _uses(str(texts), keys))
             else:  # what is left after the substitution, such as a variable in a key
                 left = (each for each in applier.objects if keys and _uses(repr(each.root.plain()), keys))
                 yield from (_unseen(difference, (applier, each)) for each in left)
+
+    def _doubt(self, difference: Difference, applier: Applier, why: str) -> Doubt:
+        assert applier.by
+        text = f"its {_cause(difference)}, {why}"
+        return Doubt(applier.label, applier.by.place(), text, difference.files, sides=[(self._tree, applier)])
 
     def _has_its_own(self, applier: Applier, applied: Applied) -> bool:
         """Return whether the applier's namespace has a namesake of an object of another. Else it may get a copy."""
@@ -259,11 +275,6 @@ def _of_other_kinds(item: Object) -> set[str]:
 
 def _cause(difference: Difference) -> str:
     return f"{difference.item} {'may have changed' if difference.blind else difference.verb}".replace(HASHED, "")
-
-
-def _doubt(difference: Difference, applier: Applier, why: str) -> Doubt:
-    assert applier.by
-    return Doubt(applier.label, applier.by.place(), f"its {_cause(difference)}, {why}", difference.files)
 
 
 def _unseen(difference: Difference, consumer: Applied) -> Difference:

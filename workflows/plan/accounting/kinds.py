@@ -26,13 +26,9 @@ class Role(Enum):
 
 MACHINE_DOMAINS = (CLUSTER.group, "metal3.io", "sidero.dev", "tinkerbell.org")
 _COMMAND = r"\bkubectl\W.{0,80}\b(machines?|clusters?|servers?|bmh|md|kcp)\b"
-NAMES_MACHINES = re.compile(
-    "|".join(
-        (*map(re.escape, MACHINE_DOMAINS), "machinedeployment", "baremetalhost", "clusterctl", "talosctl", _COMMAND)
-    ),
-    re.IGNORECASE,
-)
-_OF_PROVIDERS = re.compile(r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system")
+_WORDS = r"machinedeployment|baremetalhost|clusterctl|talosctl|\bcluster-?api\b"
+NAMES_MACHINES = re.compile("|".join((*map(re.escape, MACHINE_DOMAINS), _WORDS, _COMMAND)), re.IGNORECASE)
+OF_PROVIDERS = re.compile(r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system")
 """The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
 _DATA = {
     *(("", "ConfigMap"), ("", "Secret"), ("bitnami.com", "SealedSecret")),
@@ -52,7 +48,7 @@ _OF_APPLICATIONS = {
     *("cert-manager.io", "trust.cert-manager.io", "keda.sh", "volsync.backube", "postgresql.cnpg.io"),
     *("cilium.io", "metallb.io", "k8s.cni.cncf.io", "traefik.io", "traefik.containo.us", "gateway.envoyproxy.io"),
     *("networking.istio.io", "security.istio.io", "ceph.rook.io", "longhorn.io", "piraeus.io"),
-    *("notification.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"),
+    *("objectbucket.io", "gateway.kgateway.dev", "notification.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"),
 }
 _ADMISSION = "admissionregistration.k8s.io"
 
@@ -81,6 +77,10 @@ def role_of(item: Object) -> Role:
     return Role.APPLICATION if is_application else Role.UNKNOWN
 
 
+def is_add_on(item: Object) -> bool:
+    return (item.group, item.kind) == (f"addons.{CLUSTER.group}", "HelmChartProxy")
+
+
 def is_in(name: str, domains: tuple[str, ...]) -> bool:
     """Return whether an API group, or the prefix of a label or annotation, is one of the domains or below one."""
     return f".{name}".endswith(tuple(f".{each}" for each in domains))
@@ -90,4 +90,4 @@ def names_machines(item: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
     if item.group in _PASSIVE:
         return False
-    return bool(_OF_PROVIDERS.fullmatch(item.namespace) or NAMES_MACHINES.search(json.dumps(item.root.plain())))
+    return bool(OF_PROVIDERS.fullmatch(item.namespace) or NAMES_MACHINES.search(json.dumps(item.root.plain())))

@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 
 from workflows.plan.accounting.differences import as_written
 from workflows.plan.accounting.model import Account, Difference, Doubt, Range, Status
-from workflows.plan.accounting.programs import is_program
+from workflows.plan.accounting.programs import is_program, without_pins
 from workflows.plan.accounting.readers import has_only_objects
 from workflows.verify import settings
 from workflows.verify.appliers.model import Applier, Engine
@@ -57,6 +57,8 @@ def loose(
         yield from as_written(commits, now, was)
     elif not is_program(commits.changed[path]):
         yield unread("has changed, and nothing in this tree shows what reads it")
+    elif texts[0] != texts[1] and without_pins(texts[0] or "") == without_pins(texts[1] or ""):
+        yield Account(path, Status.UNRELATED, "only the versions of CI actions have changed")
     elif (tool := deploying().get(path)) == path:
         yield unread("has changed, and is a program that may apply manifests")
     elif tool:

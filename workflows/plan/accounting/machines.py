@@ -105,6 +105,8 @@ class Machines:
             name = dotted(path[:8]) if not is_mark(path) else str(path[-1])
             if path[-1] == "replicas" and values[1] is None and topology.size_is_live(old, path):
                 yield path, f"{name} is new, and the present number of machines is unknown"
+            elif path[-1] == "replicas" and values[0] is None and "topology" in path:
+                yield path, f"{name} is removed, and Cluster API may then scale the pool down to its default"
             elif any(map(is_open, values)) and not _is_template(item):
                 yield path, f"{name} has changed, and its value is filled in later"
             elif path[0] == "metadata" and path[-1] == "namespace":

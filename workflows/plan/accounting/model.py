@@ -1,6 +1,6 @@
 """The terms of the accounting."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import NamedTuple
@@ -14,6 +14,8 @@ from workflows.verify.tree import Applied, Tree
 from workflows.yamls.located import Place
 
 Paths = frozenset[str]
+Side = tuple[Tree, Applier]
+"""An applier in the tree of one commit."""
 
 
 @dataclass(frozen=True)
@@ -96,8 +98,16 @@ class Doubt:
     """True if it is about an applied Cluster API object or host, so that no setting silences it."""
     finding: Finding | None = None
     """How a rule reports it, if one does."""
-    needs_helm: bool = False
-    """True if it is about a chart that `--helm` would render."""
+    sides: Sequence[Side] = ()
+    """The appliers that may apply something else than was rendered, if that is the doubt."""
+
+    @property
+    def needs_helm(self) -> bool:
+        """Return whether it is about a chart that `--helm` would render."""
+        for tree, applier in self.sides:
+            if not tree.charts.renders and any(build.is_chart and not build.by_plugin for build in applier.builds):
+                return True
+        return False
 
 
 def doubt_about(difference: Difference, text: str, at: Place | None = None) -> Doubt:

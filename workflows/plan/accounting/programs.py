@@ -4,9 +4,12 @@ import os
 import re
 from fnmatch import fnmatchcase
 
+from workflows.plan.accounting.appliers import applies_machines
 from workflows.plan.accounting.kinds import NAMES_MACHINES
 from workflows.plan.accounting.model import Range
+from workflows.verify.files import trail_of
 from workflows.verify.objects import grouped
+from workflows.verify.tree import Tree
 
 _PROGRAMS = ("*.sh", "*.bash", "makefile", "justfile", "taskfile.y*ml", ".gitlab-ci.yml", "dockerfile")
 _PROGRAM_FOLDERS = (".github", ".forgejo", ".gitea", ".taskfiles")
@@ -14,7 +17,14 @@ _SCRIPT_SUFFIXES = ("", ".py", ".rb", ".pl", ".js", ".mjs", ".ts", ".ps1", ".zsh
 """The suffixes of the other files that a program may run."""
 _RUNNERS = {"makefile": "make", "justfile": "just", "taskfile.yml": "task", "taskfile.yaml": "task"}
 """The command that runs a file without naming it."""
-_DEPLOYS = re.compile(r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible)\b")
+_DEPLOYS = re.compile(
+    r"\b(kubectl|kustomize|helm|helmfile|flux|argocd|envsubst|terraform|tofu|pulumi|ansible"
+    r"|kapp|kpt|kluctl|kubecfg|skaffold|timoni|werf|ytt|(oc|tk) apply|k8s-deploy|(?i:kube_?config))\b"
+)
+_PIN = re.compile(r"^([ -]*uses: *[\"']?[\w./-]+)(?<!\.yml)(?<!\.yaml)@[\w./-]+[\"']? *(#.*)?$", re.MULTILINE)
+"""The version of an action. A reusable workflow is none: it may be the deployment itself."""
+_NEVER_RUN = re.compile(r"renovate.*\.json5?$|(dependabot|labeler|labels)\.ya?ml$|\.md$|CODEOWNERS$")
+_PATH = re.compile(r"[\w.-]+(?:/[\w.-]+)*")
 _WORD = re.compile(r"/?[\w.-]+")
 
 
@@ -24,12 +34,18 @@ def is_program(name: str) -> bool:
     return any(fnmatchcase(last, each) for each in _PROGRAMS) or any(each in _PROGRAM_FOLDERS for each in folders)
 
 
+def without_pins(text: str) -> str:
+    return _PIN.sub(r"\1", text)
+
+
 def deploying(commits: Range) -> dict[str, str]:
     """Return each program that takes part in a deployment, with the one that names the tool.
 
     A program passes values to those that it runs, and takes values from those that it includes.
     """
     names = {**commits.earlier_files(), **commits.changed}
+    names = {path: name for path, name in names.items() if "/workflows/" in name or not _NEVER_RUN.search(name)}
+    inputs = _machine_inputs(commits.before, names)
     by_word = grouped((word, path) for path, name in names.items() if (word := _word_for(name)))
     found: dict[str, str] = {}
     calls: dict[str, list[str]] = {}
@@ -38,7 +54,7 @@ def deploying(commits: Range) -> dict[str, str]:
         if path in calls:
             continue
         text = "\n".join(tree.sources.text(path) or "" for tree in (commits.after, commits.before))
-        if _DEPLOYS.search(text) or NAMES_MACHINES.search(text):
+        if _DEPLOYS.search(text) or NAMES_MACHINES.search(text) or _names_any(text, inputs):
             found[path] = path
         words = set(_WORD.findall(text.lower()))
         words |= {word.removeprefix("/") for word in words}
@@ -47,6 +63,25 @@ def deploying(commits: Range) -> dict[str, str]:
     _spread(found, grouped((called, path) for path, several in calls.items() for called in several))
     _spread(found, calls)
     return found
+
+
+def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
+    """Return the names of the files from which pools and hosts are built, and of their folders."""
+    paths = set()
+    for applier in filter(applies_machines, tree.appliers):
+        paths |= applier.files
+        for build in applier.builds:
+            paths |= {source.path for _, source in build.supplied if source}
+    inputs: set[str] = set()
+    for path in paths & names.keys():
+        inputs.update(trail_of(names[path]))
+    return inputs - {"."}
+
+
+def _names_any(text: str, inputs: set[str]) -> bool:
+    """A program that names such a file may rewrite or apply it, with whatever tool."""
+    without_roots = re.sub(r"\$\w+|\.+/", " ", text)  # as in $ROOT/lab and ../lab
+    return not inputs.isdisjoint(_PATH.findall(without_roots))
 
 
 def _word_for(name: str) -> str:

@@ -139,7 +139,7 @@ class Context:
             if path and (text := self.sources.text(path)) is not None:
                 texts.append(text)
             elif not (path and optional):
-                self.elsewhere.append(Elsewhere(by, f"values of {entry.value}", entry, next))
+                self.elsewhere.append(Elsewhere(by, f"values of {entry.value}", entry, next, is_values=True))
         return texts
 
     def there(self, components: Node, folder: str) -> Node:

@@ -194,7 +194,7 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
             texts.append(found.root.text("data", entry.text("valuesKey") or "values.yaml"))
         else:
             what = f"values of {entry.text('kind')} {entry.text('name')}"
-            context.elsewhere.append(Elsewhere(item, what, entry, _rendered(item)))
+            context.elsewhere.append(Elsewhere(item, what, entry, _rendered(item), is_values=True))
     if values := item.root.at("spec", "values"):
         texts.append(as_text(values))
     target = item.root.text("spec", "targetNamespace")

@@ -156,3 +156,4 @@ class Elsewhere:
     at: Node
     next: str = field(default="")
     is_chart: bool = False
+    is_values: bool = False

@@ -1,0 +1,160 @@
+"""Tell the chart of an application from one that may make or steer machines, without rendering either."""
+
+import os
+import re
+from collections.abc import Iterator
+from functools import cached_property
+
+from workflows.manifests.kustomize import FILE_NAMES
+from workflows.plan.accounting.builds import kustomizations
+from workflows.plan.accounting.fields import leaves
+from workflows.plan.accounting.kinds import NAMES_MACHINES, OF_PROVIDERS, Role, is_add_on, role_of
+from workflows.plan.accounting.model import Paths
+from workflows.verify.appliers.model import Applier
+from workflows.verify.inputs import content_of, named_by
+from workflows.verify.kustomize.limits import ADD_UNSEEN
+from workflows.verify.objects import Object
+from workflows.verify.rules.topology import TOPOLOGY
+from workflows.verify.tree import BRINGS, Applied, Tree
+from workflows.yamls.located import Node
+
+_IN_CONTENT = re.compile(
+    r"\b(capi|capm3|kubeadm\w*|metal3|ironic|sidero|tinkerbell|kamaji|k0smotron|turtles|bmc|clusterclass)\b"
+    r"|\b(control_?plane\w*|(machine|node|worker)_?(pool|group|template|count)s?|machines|talos\w*)[\"']?:"
+    r"|(kubernetes|k8s)_?version|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d|kind\W+Namespace\b",
+    re.IGNORECASE,
+)
+"""Providers, the usual values of a cluster's chart, and a Namespace, which may be that of a pool."""
+_IN_NAME = re.compile(
+    r"(?<!ceph-)(?<!redis-)(?<!valkey-)(?<!rabbitmq-)(?<!postgres-)(?<!metrics-)\bclusters?\b"
+    r"|\b(machines?|nodes|workers|(node|worker)?pools?|hosts|control-?planes?|talos|cap[a-z]|namespaces)\b"
+    r"|\b(argo-?cd|flux2?|fleet|rancher)\b|\{\{|\$\{"
+)
+"""Words that are common in values but telling in a name, the tools that apply pools, and a name that is not known."""
+
+
+class ChartJudge:
+    """What the tree of one commit shows in and around its charts."""
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+
+    def is_application(self, applier: Applier, changed: Paths) -> bool:
+        """Return whether only charts of the applier are unrendered, and nothing about them points to Cluster API."""
+        if not self._shows_a_pool or not self._lacks_only_charts(applier):
+            return False
+        if any(role_of(item) not in (Role.APPLICATION, Role.DATA) for item in applier.objects):
+            return False
+        if self._is_near_machines(applier) or any(map(_IN_NAME.search, self._names(applier))):
+            return False
+        return not any(map(_points_to_machines, self._texts(applier, changed)))
+
+    def is_harmless_add_on(self, item: Object) -> bool:
+        """Judge a HelmChartProxy by its chart alone: its kind, namespace and selector always point to Cluster API."""
+        if not is_add_on(item) or not self._shows_a_pool or _IN_NAME.search(item.root.text("spec", "chartName")):
+            return False
+        keys = "chartName", "repoURL", "namespace", "valuesTemplate"
+        return not any(_points_to_machines(item.root.text("spec", key)) for key in keys)
+
+    def _lacks_only_charts(self, applier: Applier) -> bool:
+        if applier.by and not applier.reached and not applier.builds:  # nothing applies it, so it was not read
+            return applier.by.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
+        unread = [part for part in self._tree.elsewhere if applier.by and part.by.root.place == applier.by.root.place]
+        if not all(part.is_chart or part.is_values for part in unread):
+            return False
+        if applier.elsewhere not in ("", *(part.what for part in unread)):  # an ApplicationSet is not resolved
+            return False
+        has_chart = any(part.is_chart for part in unread)
+        for build in applier.builds:
+            # A generator is a program, which may make any object.
+            has_generator = any(content.at("generators") for _, content in kustomizations(self._tree, build))
+            if build.by_plugin or build.remote or has_generator:
+                return False
+            has_chart |= build.is_chart
+        return has_chart or any(self._inflated_charts(applier))
+
+    def _kustomizations(self, applier: Applier) -> Iterator[Node]:
+        for build in applier.builds:
+            yield from (content for _, content in kustomizations(self._tree, build))
+
+    def _inflated_charts(self, applier: Applier) -> Iterator[Node]:
+        for content in self._kustomizations(applier):
+            for key in ADD_UNSEEN:
+                yield from content.items(key)
+
+    def _is_near_machines(self, applier: Applier) -> bool:
+        namespaces = {
+            node.text("namespace") for node in (*self._kustomizations(applier), *self._inflated_charts(applier))
+        }
+        namespaces = {applier.namespace, *namespaces} - {""} or {"default"}
+        if applier.by:
+            namespaces.add(applier.by.namespace)
+            if any(os.path.dirname(item.path) == os.path.dirname(applier.by.path) for _, item in self._machine_objects):
+                return True
+        # A namespace with a variable may be any.
+        return any(name in self._namespaces or "{" in name or OF_PROVIDERS.fullmatch(name) for name in namespaces)
+
+    def _names(self, applier: Applier) -> Iterator[str]:
+        """Yield the names of the release, of its charts and of their dependencies."""
+        yield from (chart.text("name") or chart.text("chartName") for chart in self._inflated_charts(applier))
+        if applier.by:
+            yield applier.by.name
+            yield from (str(value) for path, value in leaves(applier.by.root) if path[-1] == "chart")
+            for source in named_by(self._tree, applier.by):  # these two kinds name the chart for the release
+                if source.kind in ("OCIRepository", "HelmChart"):
+                    yield source.root.text("spec", "chart") or os.path.basename(source.root.text("spec", "url"))
+        for path in content_of(self._tree, applier)[1]:
+            if os.path.basename(path) in ("Chart.yaml", "requirements.yaml"):
+                for chart in self._tree.sources.documents(path) or ():
+                    yield from (part.text("name") for part in (chart, *chart.items("dependencies")))
+
+    def _texts(self, applier: Applier, changed: Paths) -> Iterator[str]:
+        """Yield the release, what it refers to, and the path and text of each file of its chart and values."""
+        tree = self._tree
+        inputs, texts = content_of(tree, applier)
+        paths = {*texts, *changed}
+        if applier.by:
+            spec, referred, values = inputs
+            yield repr([applier.by.plain.get("metadata"), spec, *referred]).replace("\\n", " ")
+            texts |= values
+            paths.add(applier.by.path)
+        for path in changed - self._manifests:  # such as the values of a generated Secret, which are in no object
+            texts[path] = tree.sources.text(path)
+        yield from (os.path.relpath(path, tree.folder) for path in paths)
+        for path, text in texts.items():
+            # The `kind` of a kustomization would be taken for that of Flux.
+            yield (text or "").replace("Kustomization", "") if os.path.basename(path) in FILE_NAMES else text or ""
+
+    @cached_property
+    def _manifests(self) -> set[str]:
+        return {item.path for item in self._tree.written}
+
+    @cached_property
+    def _machine_objects(self) -> list[Applied]:
+        return [(applier, item) for applier, item in self._tree.applied if role_of(item) is Role.MACHINE]
+
+    @cached_property
+    def _shows_a_pool(self) -> bool:
+        """If it shows none, the pools come from something unrendered, and that may be any chart."""
+        applied = [item for applier, item in self._machine_objects if applier.reached]
+        return any(item.is_pool or item.root.at(*TOPOLOGY) for item in applied)
+
+    @cached_property
+    def _namespaces(self) -> set[str]:
+        """Return the namespaces of the Cluster API objects and hosts, and of what those refer to."""
+        namespaces = set()
+        for applier, item in self._machine_objects:
+            namespaces.add(item.namespace or applier.namespace or "default")
+            if item.kind in ("Cluster", "ExtensionConfig"):  # a chart may bring its class, or its server
+                namespaces |= {
+                    str(value) for path, value in leaves(item.root) if path[-1] in ("namespace", "classNamespace")
+                }
+            for build in applier.builds:
+                # A chart may make the source of variables that the tree lacks.
+                if applier.by and any(source is None for _, source in build.supplied):
+                    namespaces.add(applier.by.namespace or "default")
+        return namespaces
+
+
+def _points_to_machines(text: str) -> bool:
+    return any(pattern.search(text) for pattern in (NAMES_MACHINES, _IN_CONTENT, BRINGS))

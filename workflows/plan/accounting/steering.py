@@ -1,0 +1,39 @@
+"""Find the objects that a controller rewrites, where the tree shows the link."""
+
+import re
+from collections.abc import Iterator
+
+from workflows.verify.objects import AUTOSCALER, Object, same_namespace
+from workflows.verify.tree import Applied, Tree
+
+IMAGE_AUTOMATION = "image.toolkit.fluxcd.io"
+_MARKER = re.compile(r'\$imagepolicy"\s*:\s*"[^":]*:([^":]+)')
+
+
+def by_workload(tree: Tree, workload: Applied) -> Iterator[Applied]:
+    """Yield the pools that the workload scales, and the ExtensionConfigs that it may serve."""
+    applier, item = workload
+    is_autoscaler = "clusterapi" in repr(item.plain)
+    for owner, target in tree.applied:
+        if is_autoscaler and AUTOSCALER in repr(target.plain):
+            yield owner, target
+        elif target.kind == "ExtensionConfig":
+            service = target.root.at("spec", "clientConfig", "service")
+            # The Service is often installed from elsewhere, so its selector cannot be relied on.
+            if service and same_namespace(service.text("namespace"), item.namespace or applier.namespace):
+                yield owner, target
+
+
+def by_image_automation(tree: Tree, item: Object) -> Iterator[Applied]:
+    """Yield the objects with a value that Flux commits for this ImagePolicy, ImageRepository or automation."""
+    policies = {item.name}
+    policies |= {
+        other.name for _, other in tree.applied if other.root.text("spec", "imageRepositoryRef", "name") == item.name
+    }
+    for applier in tree.appliers:
+        for path in sorted(applier.files):
+            marked = set(_MARKER.findall(tree.sources.text(path) or ""))
+            if marked & policies or (marked and item.kind == "ImageUpdateAutomation"):
+                # A file without objects of its own, such as a patch, can change any object of the build.
+                targets = [target for target in applier.objects if target.path == path] or applier.objects
+                yield from ((applier, target) for target in targets)
