@@ -17,6 +17,7 @@ class Step:
     title: str
     run: Callable[[], None]
     details: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> None:
@@ -26,6 +27,8 @@ def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> Non
         say(f"{number}. {step.title}", bold=True)
         for detail in step.details:
             _indented(detail)
+        for warning in step.warnings:
+            _indented(f"warning: {warning}")
     say("")
     for note in merged(notes):
         say(note)
