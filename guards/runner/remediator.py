@@ -13,9 +13,11 @@ from guards.core.evidence import Answer, Round
 from guards.core.lease_state import Action, RemediationRecord, State, open_act, settled, with_act, withdrawn
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import Order, advise, note_answers, proof_of, suspects, targets
+from guards.core.remediation.advice import Order, advise, suspects, targets
 from guards.core.remediation.credential import unusable
 from guards.core.remediation.invariants import Violated, assert_before_act, too_old
+from guards.core.remediation.proof import proof_of
+from guards.core.remediation.silence import note_answers
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState, acted
 from guards.core.verdict import Finding, Verdict

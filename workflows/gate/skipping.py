@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from guards.core.explain.overdue import only_closing, skipping_hooks
+from guards.core.explain.skipping import only_closing, skipping_hooks
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Iterator
 
-from guards.core.explain.overdue import as_stored, closing
 from guards.core.explain.remedies import remedies
 from guards.core.explain.retry_runs import NO_FAILING_CHECK, retry_runs
+from guards.core.explain.skipping import as_stored, closing
 from guards.core.freed import FreedHost
 from guards.core.gate.commands import DOCTOR
 from guards.core.gate.conditions.checks import checks_of, is_failing

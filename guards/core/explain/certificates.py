@@ -7,7 +7,7 @@ Nothing here lifts a hold: only an operator can weigh it against the date.
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.explain.other_runs import next_run
+from guards.core.explain.other_runs import next_run, stop_active_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.canary import settings
 from guards.core.gate.conditions.checks import longest_stable_for
@@ -38,45 +38,53 @@ class Rotation:
 
 def held_rotation(poll: Poll) -> Rotation | None:
     """Return the rotation that the gate or a pause holds, whatever the scope of the run."""
-    for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        has_dates = any(machine.certificates_expire_at for machine in poll.snapshot.machines_in(pool))
-        # Without its RolloutPermit, the binding rejects every removal.
-        lacks_permits = poll.snapshot.gate is not None and poll.snapshot.gate.missing
-        if has_dates and (is_held(poll.snapshot, pool) or lacks_permits or is_paused(poll, pool)):
+    snapshot = poll.snapshot
+    # Without its RolloutPermit, the binding rejects every removal.
+    lacks_permits = snapshot.gate is not None and snapshot.gate.missing
+    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+        if not any(machine.certificates_expire_at for machine in snapshot.machines_in(pool)):
+            continue
+        if is_held(snapshot, pool) or lacks_permits or is_paused(poll, pool):
             return _rotation(poll, pool)
     return None
 
 
 def is_paused(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool or its Cluster is paused."""
     return poll.snapshot.cluster.paused or pool.is_paused
 
 
 def _rotation(poll: Poll, pool: Pool) -> Rotation | None:
-    now, machines = poll.snapshot.server_time, _to_replace(poll, pool)
+    """Describe the earliest expiry among the machines to replace. None if none of them has a known one."""
+    now = poll.snapshot.server_time
+    machines = _to_replace(poll, pool)
     dates = [(machine.certificates_expire_at, machine.name) for machine in machines if machine.certificates_expire_at]
     if not dates:
         return None
     expires_at, name = min(dates)
     if expires_at <= now:
-        text = f"the certificates of {name} expired at {_shown(expires_at)}"
+        text = f"the certificates of {name} expired at {_format_time(expires_at)}"
         return Rotation(pool, expires_at, is_due=True, is_late=True, text=text)
-    text = f"the certificates of {name} expire at {_shown(expires_at)}"
-    if is_held(poll.snapshot, pool) and (why := _why_late(poll, pool, machines)):
-        return Rotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {why}")
+
+    text = f"the certificates of {name} expire at {_format_time(expires_at)}"
+    # The windows and the timed waits apply only to a pool that the gate holds.
+    if is_held(poll.snapshot, pool) and (reason := _why_late(poll, pool, machines)):
+        return Rotation(pool, expires_at, is_due=True, is_late=True, text=f"{text}; {reason}")
     is_due = expires_at - now < max(pool.rotates_before, CERTIFICATE_NOTICE)
     return Rotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
 
 
 def _to_replace(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that the provider wants to replace, in its order."""
-    machines = []
-    now = poll.snapshot.server_time
-    for machine in by_priority(poll.snapshot, pool, living(poll.snapshot.machines_in(pool))):
-        expires_at = machine.certificates_expire_at
-        # A paused provider marks no machine as outdated, so its rule is applied here too.
-        if machine.outdated or (pool.rotates_before and expires_at and expires_at - now < pool.rotates_before):
-            machines.append(machine)
-    return machines
+    machines = by_priority(poll.snapshot, pool, living(poll.snapshot.machines_in(pool)))
+    return [machine for machine in machines if machine.outdated or _needs_rotation(poll, pool, machine)]
+
+
+def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Apply the provider's own rule, because a paused provider marks no machine as outdated."""
+    if not pool.rotates_before or machine.certificates_expire_at is None:
+        return False
+    return machine.certificates_expire_at - poll.snapshot.server_time < pool.rotates_before
 
 
 def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
@@ -85,7 +93,7 @@ def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
     for wait in poll.memory.waits:
         if wait.until and wait.pool == pool.reference:
             free_at = max(free_at, wait.until)
-    between = max(settings(poll, pool).soak, longest_stable_for(poll, pool))
+    gap = max(settings(poll, pool).soak, longest_stable_for(poll, pool))
     for machine in machines:
         start = earliest_start(poll, pool, free_at)
         if start is None:
@@ -95,11 +103,11 @@ def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
         if machine.certificates_expire_at and end + PATIENCE > machine.certificates_expire_at:
             # Only the day is shown, so that the text does not change at every poll.
             return f"the replacement of {machine.name} is expected on {end:%Y-%m-%d}, which is too late"
-        free_at = end + between
+        free_at = end + gap
     return ""
 
 
-def _shown(instant: datetime) -> str:
+def _format_time(instant: datetime) -> str:
     return f"{instant:%Y-%m-%d %H:%M} UTC"
 
 
@@ -110,7 +118,7 @@ def expiry_note(poll: Poll) -> str:
 
 
 def rotation_finding(poll: Poll, rotation: Rotation, *, active: bool) -> Finding:
-    """Return the date with its remedies. `active` says that a run goes on, which keeps its settings and its scope."""
+    """Return the date with its remedies. `active` means that a run is in progress, whose settings are fixed."""
     remedies = _remedies(poll, rotation, active=active)
     return Finding("certificates", rotation.text, rotation.pool.reference, remedies=remedies)
 
@@ -119,15 +127,24 @@ def _remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple[Remedy, 
     """Return how to get a run that is in time. An approval, a check and a pause have remedies of their own."""
     if not (rotation.is_due and is_held(poll.snapshot, rotation.pool)):
         return ()
-    changes = []
-    if rotation.is_late and poll.parameters.windows:
-        changes.append("add an earlier or longer window to `windows`")
-    if rotation.is_late and settings(poll, rotation.pool).soak:
-        changes.append("shorten `soak`")
-    if not changes and poll.parameters.covers(Scope.CONTROL_PLANE):
-        return ()
-    steps = [Step(f"{' or '.join(changes)} in rollout.yaml, export and apply")] if changes else []
+    steps = []
+    if changes := _changes_to_be_in_time(poll, rotation):
+        steps.append(Step(f"{' or '.join(changes)} in rollout.yaml, export and apply"))
+    elif poll.parameters.covers(Scope.CONTROL_PLANE):
+        return ()  # another run would be no faster than this one
     if active:
-        steps.append(Step("stop the active run", commands.cli(poll, "stop")))
+        steps.append(stop_active_run(poll))
     submit = commands.submit(next_run(poll), acknowledge=active or poll.parameters.acknowledges)
     return (new_run(submit, *steps, text=f"start a run that rolls out {rotation.pool}"),)
+
+
+def _changes_to_be_in_time(poll: Poll, rotation: Rotation) -> list[str]:
+    """Return the changes to the config file that would speed up a late rotation."""
+    if not rotation.is_late:
+        return []
+    changes = []
+    if poll.parameters.windows:
+        changes.append("add an earlier or longer window to `windows`")
+    if settings(poll, rotation.pool).soak:
+        changes.append("shorten `soak`")
+    return changes

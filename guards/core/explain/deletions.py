@@ -5,7 +5,8 @@ A run never carries out these remedies. None of them removes an etcd hook or the
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
+from operator import itemgetter
 
 from guards.core.explain.etcd_hook import provider_stages
 from guards.core.explain.lost_host import giving_up, looking_into
@@ -30,28 +31,46 @@ Stage = Callable[[Poll, Machine, Teardown], tuple[str, list[Remedy]]]
 
 def stuck_deletions(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each Machine that has been deleting for too long."""
-    deleting = [(m.deleting_since, m) for m in others(poll.snapshot) if m.deleting_since]
-    overdue = sorted(((at, m) for at, m in deleting if age(at, poll) >= _limit(poll, m)), key=lambda each: each[0])
-    at_provider = {each.machine: each for each in provider_stages(poll)}
+    overdue = []
+    for machine in others(poll.snapshot):
+        if machine.deleting_since and age(machine.deleting_since, poll) >= _limit(poll, machine):
+            overdue.append((machine.deleting_since, machine))
+    overdue.sort(key=itemgetter(0))
+
+    provider_findings = {finding.machine: finding for finding in provider_stages(poll)}
     for since, machine in overdue[:MOST]:
-        teardown = machine.teardown or Teardown()
-        stage = _paused if machine.paused or poll.snapshot.cluster.paused else _STAGES.get(teardown.reason, _unknown)
-        what, remedies = stage(poll, machine, teardown)
-        if teardown.since and age(teardown.since, poll) < _limit(poll, machine) / 2:  # an earlier stage took the time
-            remedies = [each for each in remedies if each.loss is Risk.NOTHING]
-        gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {what}"
-        text = gist + (f" ({machine.deletion})" if machine.deletion else "")
-        found = Finding("stuck-deletion", text, f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)
-        if own := at_provider.get(machine.name):
-            found = own if own.remedies else replace(found, rule=own.rule)
-        yield found
+        finding = _stuck_deletion(poll, machine, since)
+        provider_finding = provider_findings.get(machine.name)
+        if provider_finding is None:
+            yield finding
+        elif provider_finding.remedies:  # the provider knows why its etcd hook waits, and the Machine does not
+            yield provider_finding
+        else:
+            yield replace(finding, rule=provider_finding.rule)
 
 
 def deletion_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the stuck deletions, and the stage of the others if their control-plane provider reports one."""
-    stuck = {each.machine: each for each in stuck_deletions(poll)}
+    stuck = {finding.machine: finding for finding in stuck_deletions(poll)}
     yield from stuck.values()
-    yield from (each for each in provider_stages(poll) if each.machine not in stuck)
+    for finding in provider_stages(poll):
+        if finding.machine not in stuck:
+            yield finding
+
+
+def _stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> Finding:
+    """Describe a deletion by the stage that its Machine reports."""
+    teardown = machine.teardown or Teardown()
+    stage = _STAGES.get(teardown.reason, _unknown)
+    if machine.paused or poll.snapshot.cluster.paused:  # no stage can end during a pause
+        stage = _paused
+    awaited, remedies = stage(poll, machine, teardown)
+    # If an earlier stage took most of the time, this one may still end by itself, so it is too soon to skip it.
+    if teardown.since and age(teardown.since, poll) < _limit(poll, machine) / 2:
+        remedies = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
+    gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {awaited}"
+    text = f"{gist} ({machine.deletion})" if machine.deletion else gist
+    return Finding("stuck-deletion", text, f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)
 
 
 def _limit(poll: Poll, machine: Machine) -> timedelta:
@@ -64,47 +83,50 @@ def _annotating(poll: Poll, machine: Machine, change: str) -> str:
 
 
 def _drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
-    free = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
+    unblock = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
     skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
     return f"the drain of Node {machine.node}", [
-        inspection(free, commands.describe_machines(poll, machine)),
+        inspection(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotating(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
     ]
 
 
 def _volumes(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
-    free = f"find out why the CSI driver does not detach the volumes of {machine.name}"
+    unblock = f"find out why the CSI driver does not detach the volumes of {machine.name}"
     skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
     return f"the volumes of Node {machine.node} to detach", [
-        inspection(free, commands.describe_machines(poll, machine)),
+        inspection(unblock, commands.describe_machines(poll, machine)),
         Remedy(skip, _annotating(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
     ]
 
 
 def _hooks(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
-    removable = [hook for hook in teardown.hooks if not _may_remove_the_member(poll, machine, hook)]
-    owner = f"repair the controller that owns the hook of {machine.name}"
-    remedies = [inspection(owner, commands.describe_machines(poll, machine))]
+    awaited = f"the hook {few(teardown.hooks)}" if teardown.hooks else "a hook"
+    removable = [hook for hook in teardown.hooks if not _may_be_etcd_hook(poll, machine, hook)]
     if teardown.hooks and not removable:
         text = f"do not remove the hook of {machine.name}, which may guard etcd, but check the control-plane provider"
-        remedies = [inspection(text, commands.PROVIDERS)]
+        return awaited, [inspection(text, commands.PROVIDERS)]
+
+    repair = f"repair the controller that owns the hook of {machine.name}"
+    remedies = [inspection(repair, commands.describe_machines(poll, machine))]
     for hook in removable:
         text = f"if you have done its work, remove the hook {hook.partition('/')[2]}, which may protect data"
-        remedies += [Remedy(text, _annotating(poll, machine, f"{hook}-"), commands.loss_of_removing(machine))]
-    return f"the hook {few(teardown.hooks)}" if teardown.hooks else "a hook", remedies
+        remedies.append(Remedy(text, _annotating(poll, machine, f"{hook}-"), commands.loss_of_removing(machine)))
+    return awaited, remedies
 
 
-def _may_remove_the_member(poll: Poll, machine: Machine, hook: str) -> bool:
-    """Return whether the hook may be an etcd hook. Any hook of an unsupported control plane may be."""
+def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
+    """Return whether the provider may remove the machine's etcd member in this hook."""
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
-    unsupported = not any(pool.name == machine.pool for pool in poll.snapshot.pools_of(machine.scope))
-    return unsupported or any(part in hook for part in _ETCD_HOOKS)
+    if not any(pool.name == machine.pool for pool in poll.snapshot.pools_of(machine.scope)):
+        return True  # the hook names of an unsupported control plane are unknown
+    return any(part in hook for part in _ETCD_HOOKS)
 
 
 def _infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
-    what = f"its infrastructure: {teardown.infrastructure} keeps a finalizer"
-    return what, [looking_into(poll, machine, teardown), *giving_up(poll, machine, teardown)]
+    awaited = f"its infrastructure: {teardown.infrastructure} keeps a finalizer"
+    return awaited, [looking_into(poll, machine, teardown), *giving_up(poll, machine, teardown)]
 
 
 def _bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
@@ -125,9 +147,13 @@ def _node(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[
 
 
 def _paused(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
-    what = f"Machine {machine.name}" if machine.paused else f"Cluster {poll.snapshot.cluster.name}"
-    command = commands.end_maintenance(poll, machine).command if machine.paused else ""
-    return f"the paused {what}", [safe(f"resume {what} once the reason for its pause is gone", command)]
+    if machine.paused:
+        subject = f"Machine {machine.name}"
+        command = commands.end_maintenance(poll, machine).command
+    else:
+        subject = f"Cluster {poll.snapshot.cluster.name}"
+        command = ""
+    return f"the paused {subject}", [safe(f"resume {subject} once the reason for its pause is gone", command)]
 
 
 def _unknown(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
@@ -146,4 +172,4 @@ _STAGES: Mapping[str, Stage] = {
     "WaitingForBootstrapDeletion": _bootstrap,
     "DeletingNode": _node,
 }
-"""By the reason of the Machine's Deleting condition."""
+"""The stages of a deletion, by the reason of the Machine's Deleting condition."""

@@ -21,15 +21,17 @@ def provider_stages(poll: Poll) -> Iterator[Finding]:
 
 
 def _stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:
+    """Return the description of the deletion's stage, and the remedies if that stage needs an operator."""
     detail = f" ({deletion.detail})" if deletion.detail else ""
     match deletion.stage:
+        case "drain" if deletion.endless_drain:
+            return "is being drained, without a timeout", ()
         case "drain":
-            return "is being drained" + (", without a timeout" if deletion.endless_drain else ""), ()
+            return "is being drained", ()
         case "quorum-hold":
-            peers = (m for m in poll.snapshot.machines_in(pool) if m.name != deletion.machine)
-            nodes = ",".join(m.addresses[0] if m.addresses else m.name for m in peers)
+            peers = [machine for machine in poll.snapshot.machines_in(pool) if machine.name != deletion.machine]
             text = f"do not remove the hook of {deletion.machine}, but repair the other members"
-            repair = inspection(text, f"talosctl -n {nodes} service etcd")
+            repair = inspection(text, commands.talosctl(peers, "service etcd"))
             return f"is held by the provider to keep etcd's quorum{detail}", (repair,)
         case "unserved-hook":
             describe = commands.kubectl(poll, f"describe {pool.resource} {pool.name}")

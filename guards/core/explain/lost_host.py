@@ -16,7 +16,8 @@ from guards.shared.remedies import Remedy, Step, inspection
 class _Provider:
     """What differs between infrastructure providers."""
 
-    look: Remedy
+    investigate: Remedy
+    """How to find out why the provider does not release the host."""
     retire: Step
     """What keeps the provider from giving the host to another Machine, and from powering it on.
 
@@ -26,7 +27,7 @@ class _Provider:
 
 def looking_into(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
     """Return the remedy that lets the provider finish the deletion."""
-    return _provider(poll, machine, teardown).look
+    return _provider(poll, machine, teardown).investigate
 
 
 def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Remedy]:
@@ -34,21 +35,20 @@ def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Reme
 
     The host may still run with its disks, so it must leave etcd, be retired and be powered off, in that order.
     """
-    peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
-    if machine.scope is Scope.CONTROL_PLANE and not peers:
-        return
-    first = (
-        Step(f"if the host of {machine.name} is lost, check that its data exists elsewhere"),
-        *([_out_of_etcd(poll, machine, peers)] if machine.scope is Scope.CONTROL_PLANE else []),
-        _provider(poll, machine, teardown).retire,
-        Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"),
-    )
+    steps = [Step(f"if the host of {machine.name} is lost, check that its data exists elsewhere")]
+    if machine.scope is Scope.CONTROL_PLANE:
+        peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+        if not peers:
+            return  # its disks have the only copy of etcd's data
+        steps.append(_out_of_etcd(poll, machine, peers))
+    steps.append(_provider(poll, machine, teardown).retire)
+    steps.append(Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"))
     text = (
         f"remove the finalizers of {teardown.infrastructure}, which gives up the host and its data without a wipe, so "
         "that its successor needs another host"
     )
     drop = commands.drop_finalizers(poll, teardown.infrastructure)
-    yield Remedy(text, drop, commands.loss_of_removing(machine), first)
+    yield Remedy(text, drop, commands.loss_of_removing(machine), tuple(steps))
 
 
 def _out_of_etcd(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
@@ -56,17 +56,20 @@ def _out_of_etcd(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
         f"check that the other etcd members are healthy and do not list {machine.node or machine.name}, and remove "
         "that member if they do"
     )
-    is_talos = any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
-    nodes = ",".join(m.addresses[0] if m.addresses else m.name for m in peers)
-    return Step(text, f"talosctl -n {nodes} etcd members" if is_talos else "")
+    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+        return Step(text, commands.talosctl(peers, "etcd members"))
+    return Step(text)
 
 
 def _provider(poll: Poll, machine: Machine, teardown: Teardown) -> _Provider:
+    """Return the provider's own commands if the providerID names the host's object, and general advice otherwise."""
+    kind = teardown.infrastructure.kind
     scheme, _, path = teardown.provider_id.partition("://")
-    if (teardown.infrastructure.kind, scheme) == ("MetalMachine", "sidero") and path:
-        return _sidero(teardown, path)
-    if (teardown.infrastructure.kind, scheme) == ("Metal3Machine", "metal3") and path.count("/") == 2:
-        return _metal3(*path.split("/")[:2])
+    if kind == "MetalMachine" and scheme == "sidero" and path:
+        return _sidero(teardown, server=path)
+    if kind == "Metal3Machine" and scheme == "metal3" and path.count("/") == 2:
+        namespace, host_name, _ = path.split("/")
+        return _metal3(namespace, host_name)
     describe = commands.kubectl(poll, f"describe {commands.resource(teardown.infrastructure)}")
     retire = (
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
@@ -82,11 +85,11 @@ def _sidero(teardown: Teardown, server: str) -> _Provider:
 
     It powers an allocated Server on again, unless that is no longer accepted. No ServerClass lists such a Server.
     """
-    look = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure}"
+    check = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure}"
     retire = "withdraw its Server, also in git, so that Sidero neither allocates it nor powers it on"
     patch = shlex.quote('{"spec":{"accepted":false}}')
     return _Provider(
-        inspection(look, commands.PROVIDERS),
+        inspection(check, commands.PROVIDERS),
         Step(retire, f"kubectl patch server.metal.sidero.dev {shlex.quote(server)} --type merge -p {patch}"),
     )
 
@@ -97,7 +100,8 @@ def _metal3(namespace: str, name: str) -> _Provider:
     A paused host is neither reconciled nor chosen for a machine. Before 1.14, the Metal3Machine owns its host, which
     owns its BMC's Secret. A Metal3Machine that is being deleted does not write that reference again.
     """
-    kubectl, host = f"kubectl -n {shlex.quote(namespace)}", f"baremetalhost.metal3.io {shlex.quote(name)}"
+    kubectl = f"kubectl -n {shlex.quote(namespace)}"
+    host = f"baremetalhost.metal3.io {shlex.quote(name)}"
     retire = "pause its BareMetalHost and remove its owner, so that it is not allocated, deprovisioned or deleted"
     patch = shlex.quote('{"metadata":{"annotations":{"baremetalhost.metal3.io/paused":"lost"},"ownerReferences":null}}')
     return _Provider(

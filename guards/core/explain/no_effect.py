@@ -23,15 +23,18 @@ def unused_machine_names(poll: Poll) -> Iterator[Finding]:
 
 
 def _why_it_stays(poll: Poll, name: str) -> str:
-    machine = next((machine for machine in poll.snapshot.machines if machine.name == name), None)
+    """Return why the run does not replace the named machine. Empty if it may."""
     if not poll.parameters.enforce:
         return "a run in watch mode replaces no machine"
+    machine = next((machine for machine in poll.snapshot.machines if machine.name == name), None)
     if machine is None:
         return "no gated pool of this Cluster has such a Machine"
     if not poll.parameters.covers(machine.scope):
         return "it is not in this run's scope"
     if poll.parameters.repair:
-        return "" if machine.uid in damage(poll) else "it is available, and a repair run removes no such machine"
+        if machine.uid in damage(poll):
+            return ""
+        return "it is available, and a repair run removes no such machine"
     if not machine.outdated:
         return "it is up to date, so Cluster API does not ask to replace it"
     return "this run rolls nothing out"
@@ -42,6 +45,7 @@ def unknown_pools(poll: Poll) -> Iterator[Finding]:
     parameters = poll.parameters
     if not parameters.enforce:
         return
+    # The empty key stands for all pools, and the snapshot omits the exempt ones.
     known = {"", Scope.CONTROL_PLANE, *map(key_of, poll.snapshot.pools), *parameters.exempt}
     keys_by_effect = {
         "its place in the worker order has no effect": [
@@ -67,7 +71,9 @@ def unused_waivers(poll: Poll) -> Iterator[Finding]:
         evaluated.update(RULES_OF[probe])
     for waiver in poll.parameters.waive:
         rule, _, name = waiver.partition("/")
-        if not name or rule not in evaluated:
+        if not name:
+            continue  # it waives the whole rule
+        if rule not in evaluated:
             continue
         names = [result.name for result in results if result.rule == rule]
         hint = did_you_mean(name, names)

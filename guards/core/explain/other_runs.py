@@ -9,45 +9,62 @@ from guards.core.gate.conditions.records import is_guarded, open_replacements
 from guards.core.gate.machines.accounting import gate_of, unavailable
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.order import living
-from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.machines.removals import Removal, is_empty
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, age, budget_of, is_available, is_hidden, is_ready, may_be_starting
 from guards.core.replacements import Replacement
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.remedies import Remedy, Risk, new_run
+from guards.shared.remedies import Remedy, Risk, Step, new_run
 from guards.shared.rules import traits
 
 
 def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
     """Return whether so many machines of these scopes, by default of any, are down that an ordinary run is refused."""
-    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER and not scopes
-    groups = [(scope,) for scope in scopes or SCOPES] + ([SCOPES] if shared else [])
-    return any(
-        sum(_down_in(poll, p) for p in poll.snapshot.pools if p.scope in g) > budget_of(poll, *g) for g in groups
-    )
+    for scope in scopes or SCOPES:
+        if _exceeds_budget(poll, scope):
+            return True
+    if not scopes and poll.parameters.budget_scope is BudgetScope.CLUSTER:
+        return _exceeds_budget(poll, *SCOPES)
+    return False
 
 
-def _down_in(poll: Poll, pool: Pool) -> int:
+def _exceeds_budget(poll: Poll, *scopes: Scope) -> bool:
+    """Return whether these scopes together use more than one budget allows."""
+    used = sum(_down_or_missing(poll, pool) for pool in poll.snapshot.pools if pool.scope in scopes)
+    return used > budget_of(poll, *scopes)
+
+
+def _down_or_missing(poll: Poll, pool: Pool) -> int:
     machines = poll.snapshot.machines_in(pool)
-    down = [m for m in machines if not (is_available(m) or is_hidden(m))]
-    spare = min(max(0, len(machines) - pool.replicas), sum(map(never_had_a_node, down)))
-    return len(down) - spare + min(max(0, pool.replicas - len(machines)), unavailable(poll, pool))
+    down = [machine for machine in machines if not is_available(machine) and not is_hidden(machine)]
+    # A surplus machine that never had a Node has taken nothing from the pool.
+    surplus = max(0, len(machines) - pool.replicas)
+    spare = min(surplus, sum(never_had_a_node(machine) for machine in down))
+    unfilled = max(0, pool.replicas - len(machines))
+    missing = min(unfilled, unavailable(poll, pool))
+    return len(down) - spare + missing
 
 
 def next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
-    fresh = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
+    defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
     memory = replace(poll.memory, pinned={}, restored="", damage=None, observes=True, waits=())
-    return Poll(poll.snapshot, memory, poll.parameters.model_copy(update=fresh | parameters))
+    return Poll(poll.snapshot, memory, poll.parameters.model_copy(update=defaults | parameters))
+
+
+def stop_active_run(poll: Poll) -> Step:
+    """Return the step without which a new run would queue behind the active one."""
+    return Step("stop the active run", commands.cli(poll, "stop"))
 
 
 def is_starting(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is new and may still come up by itself, so that it needs no remedy."""
-    stalled = age(machine.created_at, poll) >= poll.parameters.stuck_after
+    if not _has_time_to_start(poll, machine):
+        return False
     never_ran = not machine.node or (machine.never_available and machine.node_never_ready)
-    return may_be_starting(machine, poll) and not stalled and (never_ran or is_empty(poll, machine))
+    return never_ran or is_empty(poll, machine)
 
 
 def may_come_up(poll: Poll, machine: Machine) -> bool:
@@ -57,41 +74,70 @@ def may_come_up(poll: Poll, machine: Machine) -> bool:
     """
     if is_starting(poll, machine):
         return True
-    if is_ready(machine) or not may_be_starting(machine, poll):
+    if is_ready(machine) or not _has_time_to_start(poll, machine):
         return False
-    if age(machine.created_at, poll) >= poll.parameters.stuck_after:
-        return False
+    return not was_seen_ready(poll, machine)
+
+
+def _has_time_to_start(poll: Poll, machine: Machine) -> bool:
+    return may_be_starting(machine, poll) and age(machine.created_at, poll) < poll.parameters.stuck_after
+
+
+def was_seen_ready(poll: Poll, successor: Machine) -> bool:
+    """Return whether a run has stored in the RolloutPermit that this successor was Ready."""
     stored = gate_of(poll.snapshot).records.replacements
-    return not any(each.successor == machine.name and each.was_ready for each in stored)
+    return any(record.successor == successor.name and record.was_ready for record in stored)
 
 
 def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
-    removals = (each for turn in plan(poll) if turn.pool.uid == pool.uid for each in turn.removals)
-    aimed = (each for each in removals if machines.intersection(m.name for m in each.machines))
-    up = {m.name for m in poll.snapshot.machines if is_available(m)}
-    closing = all(each.available_at or each.successor in up for each in open_replacements(poll))
-    for removal in aimed:
-        lasting = [hold for hold in all_holds(poll, pool, removal) if not traits(hold.rule).is_transient]
-        if all(closing and hold.rule == "replacement" for hold in lasting):
-            return True
+    """Return whether one of the named machines would get a permit once the temporary holds have ended."""
+    for turn in plan(poll):
+        if turn.pool.uid != pool.uid:
+            continue
+        for removal in turn.removals:
+            is_wanted = any(machine.name in machines for machine in removal.machines)
+            if is_wanted and not _has_lasting_hold(poll, pool, removal):
+                return True
     return False
+
+
+def _has_lasting_hold(poll: Poll, pool: Pool, removal: Removal) -> bool:
+    rules = {hold.rule for hold in all_holds(poll, pool, removal) if not traits(hold.rule).is_transient}
+    if rules == {"replacement"}:  # an open replacement is expected to close once its successor is available
+        return not _are_successors_available(poll)
+    return bool(rules)
+
+
+def _are_successors_available(poll: Poll) -> bool:
+    available = {machine.name for machine in poll.snapshot.machines if is_available(machine)}
+    return all(record.available_at or record.successor in available for record in open_replacements(poll))
 
 
 def frees_the_next_machine(poll: Poll, record: Replacement) -> bool:
     """Return whether only this record keeps a run from wiping another machine before the copies are rebuilt."""
-    if checks_of(poll, [record.pool]) or not is_guarded(poll, record.pool):
-        return False
-    return any(m.outdated and m.node and m.name != record.successor for m in living(poll.snapshot.machines))
+    if checks_of(poll, [record.pool]):
+        return False  # the checks hold the next machine with or without the record
+    if not is_guarded(poll, record.pool):
+        return False  # the record does not wait for any copies
+    for machine in living(poll.snapshot.machines):
+        if machine.outdated and machine.node and machine.name != record.successor:
+            return True
+    return False
 
 
 def control_plane_run(poll: Poll) -> Iterator[Remedy]:
     """Yield a run of the control plane alone, if only the workers are over their budget and it would get a permit."""
     if is_over_budget(poll, Scope.CONTROL_PLANE):
         return
-    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
     run = next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if not unavailable(run, pool) and gets_a_permit(run, pool, {m.name for m in run.snapshot.machines_in(pool)}):
-            command = commands.submit(run, "--budget-scope scope" if shared else "", acknowledge=True)
-            text = "roll out only the control plane" + (", with a budget of its own" if shared else "")
-            yield new_run(command, text=text, loss=Risk.SAFEGUARDS if shared else Risk.NOTHING)
+        if unavailable(run, pool):
+            continue
+        if not gets_a_permit(run, pool, {machine.name for machine in run.snapshot.machines_in(pool)}):
+            continue
+        text = "roll out only the control plane"
+        if poll.parameters.budget_scope is BudgetScope.CLUSTER:  # the workers have used up the shared budget
+            command = commands.submit(run, "--budget-scope scope", acknowledge=True)
+            yield new_run(command, text=f"{text}, with a budget of its own", loss=Risk.SAFEGUARDS)
+        else:
+            yield new_run(commands.submit(run, acknowledge=True), text=text)

@@ -2,46 +2,56 @@
 
 from collections.abc import Iterator
 
-from guards.core.explain.other_runs import frees_the_next_machine, may_come_up
 from guards.core.explain.retry_runs import retry_runs
+from guards.core.explain.skipping import closing, skipping_pending_hooks
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import is_due, round_of, subject_of, successor_of
-from guards.core.gate.conditions.records import open_replacements, pool_reference, unproven_successors
-from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.damage import down_with_data
-from guards.core.gate.machines.emptiness import never_served
-from guards.core.gate.machines.health import is_down
+from guards.core.gate.conditions.hooks import is_due, subject_of
+from guards.core.gate.conditions.overrides import unless_last_copy
+from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.plan import plan
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.core.wording import names
-from guards.shared.remedies import Purpose, Remedy, Risk, Step, by_loss, safe
+from guards.shared.remedies import Purpose, Remedy, Step, by_loss, safe
 from guards.shared.rules import traits
 
 
 def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to remove the cause of the wait, followed by how to skip it."""
-    advice = traits(wait.rule).advice
-    repair = [safe(advice)] if advice else []
-    own = [each for each in wait.remedies if each.purpose is not Purpose.EXPLAIN]
+    attached = [remedy for remedy in wait.remedies if remedy.purpose is not Purpose.EXPLAIN]
+    refers_to_explain = len(attached) < len(wait.remedies)
     retries = retry_runs(poll, _holding_records(poll, wait), active=True)
-    skips = own if own and (retries or len(own) == len(wait.remedies)) else [*own, *_skipping(poll, wait)]
-    return by_loss((*(undo_hooks(poll, wait) or repair), *retries, *skips))
+    remedies = [*_fixing_the_cause(poll, wait), *retries, *attached]
+    # A wait that refers to `explain` promises more remedies than it has. A retry is preferred to a skip for that.
+    if not attached or (refers_to_explain and not retries):
+        remedies += _skipping(poll, wait)
+    return by_loss(remedies)
+
+
+def _fixing_the_cause(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+    if undo := undo_hooks(poll, wait):
+        return undo
+    advice = traits(wait.rule).advice
+    return (safe(advice),) if advice else ()
 
 
 def _holding_records(poll: Poll, wait: Wait) -> list[Replacement]:
     """Return the open replacements whose successor may be why this check fails, or this hook does not finish."""
     if is_failing(wait):
         return list(open_replacements(poll))
-    return [record for record in open_replacements(poll) if wait.rule == "hook" and is_due(poll, record)]
+    if wait.rule == "hook":
+        return [record for record in open_replacements(poll) if is_due(poll, record)]
+    return []
 
 
 def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return the advice for a check that has failed since before hooks ran, or nothing for any other wait."""
-    if wait.rule != "check" or not (hooks := poll.memory.blamed.get(subject_of(wait))):
+    if wait.rule != "check":
+        return ()
+    hooks = poll.memory.blamed.get(subject_of(wait))
+    if not hooks:
         return ()
     undo = Step(f"if the hooks {hooks} make the check fail, waiting does not help: undo their work")
     change = "change the hooks or the check to keep that from recurring, export and apply, and stop and submit again"
@@ -49,70 +59,26 @@ def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 
 
 def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
-    started = [each for each in open_replacements(poll) if each.departed_at]
+    """Yield the remedies that end the wait although its cause remains."""
+    started = [record for record in open_replacements(poll) if record.departed_at]
     for record in started:
+        # A wait that precedes no removal is one for a replacement to close.
         if not wait.before and pool_reference(poll, record) == wait.pool:
             yield from closing(poll, record)
         elif wait.rule == "hook" and is_due(poll, record):
-            yield from _skipping_hooks(poll, record)
-    removals = (each for turn in plan(poll) for each in turn.removals if each.key == wait.before)
-    going = next((removal.machines for removal in removals), ())
-    if going and not unproven_successors(poll, going):
-        skipped = "".join(f", and {each.closing_discards}" for each in started[:2])
-        text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}{skipped}"
-        yield commands.overriding(poll, going[0], text)
+            yield from skipping_pending_hooks(poll, record)
+
+    if going := _held_machines(poll, wait):
+        text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}"
+        for record in started[:2]:
+            text += f", and {record.closing_discards}"
+        yield from unless_last_copy(poll, going, commands.overriding(poll, going[0], text))
 
 
-def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
-    """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
-    stored = (each for each in gate_of(poll.snapshot).records.replacements if each.departed_at)
-    return next((each for each in stored if (each.name, each.departed) == (record.name, record.departed)), None)
-
-
-def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
-    """Return the remedies that skip a replacement's hooks or close it, each with what it discards.
-
-    There are none if the record was only inferred from the Machines, because every poll would infer it again, or
-    while the old Machine exists, because that uses the budget with or without a record.
-    """
-    successor = successor_of(poll, record)
-    if successor and may_come_up(poll, successor):
-        return ()
-    stored = as_stored(poll, record) if record.gone_at else None
-    return (*_skipping_hooks(poll, stored), only_closing(poll, record)) if stored else ()
-
-
-def only_closing(poll: Poll, record: Replacement) -> Remedy:
-    """Return how to close a record. It may be the only evidence that a machine which is down has missed a wipe."""
-    text, command = commands.how_to_close(record), commands.close(poll, record)
-    if (successor := successor_of(poll, record)) and successor.outdated:
-        text += f", and rules out a retry of {successor.name}"
-    if record.pending:  # it discards more than `skipping_hooks`, so it must not ask for less
-        text = f"if its hooks are not needed or you have done their work, {text}"
-    down = (m for m in down_with_data(poll) if m.name not in (record.departed, record.successor) and is_down(m, poll))
-    # `RunState.last_copies` is no reassurance: `explain` adds to it, but only a run stores it.
-    if unnamed := [m for m in down if _may_have_served(poll, m)]:
-        text += f", and can let a later run wipe {names(unnamed)} unnamed, which may hold the last copy of some data"
-        return Remedy(text, command, Risk.DATA)
-    return _discarding(poll, record, text, command)
-
-
-def _may_have_served(poll: Poll, machine: Machine) -> bool:
-    is_first_start = machine.never_available and may_come_up(poll, machine)
-    return machine.name not in never_served(poll) and not is_first_start
-
-
-def skipping_hooks(poll: Poll, record: Replacement, machine: str) -> Remedy:
-    text = f"if you have done their work, skip all afterMachine hooks of {machine}"
-    return _discarding(poll, record, text, commands.skip_hooks(poll, record, machine))
-
-
-def _discarding(poll: Poll, record: Replacement, text: str, command: str) -> Remedy:
-    if frees_the_next_machine(poll, record):
-        return Remedy(f"{text}, after which no check protects the next machine's data", command, Risk.DATA)
-    return Remedy(text, command, Risk.SAFEGUARDS)
-
-
-def _skipping_hooks(poll: Poll, record: Replacement) -> Iterator[Remedy]:
-    for each in sorted(record.pending, key=lambda each: round_of(poll, each.machine) is None):
-        yield skipping_hooks(poll, record, each.machine)
+def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:
+    """Return the machines whose removal the wait precedes."""
+    for turn in plan(poll):
+        for removal in turn.removals:
+            if removal.key == wait.before:
+                return removal.machines
+    return ()

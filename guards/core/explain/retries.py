@@ -34,17 +34,22 @@ def backs_off(pool: Pool) -> bool:
 
 def back_off(poll: Poll, pool: Pool) -> timedelta:
     """Return the expected delay before a controller that is backing off uses a newly granted permit."""
-    return min(_sync_period(poll, pool) or DEFAULT_SYNC_PERIOD, LONGEST_BACK_OFF) if backs_off(pool) else timedelta(0)
+    if not backs_off(pool):
+        return timedelta(0)
+    sync_period = _sync_period(poll, pool) or DEFAULT_SYNC_PERIOD
+    return min(sync_period, LONGEST_BACK_OFF)
 
 
 def longest_delay(poll: Poll, pool: Pool) -> timedelta:
-    """Return the longest time that the pool's controller may take to use a permit because it is backing off from
-    rejected writes.
-    """
-    return min((_sync_period(poll, pool) or LONGEST_BACK_OFF) * JITTER + RECONCILE, LONGEST_BACK_OFF)
+    """Return the longest delay before a controller that is backing off uses a newly granted permit."""
+    sync_period = _sync_period(poll, pool)
+    if not sync_period:
+        return LONGEST_BACK_OFF
+    return min(sync_period * JITTER + RECONCILE, LONGEST_BACK_OFF)
 
 
 def _sync_period(poll: Poll, pool: Pool) -> timedelta:
     """Return the sync period of the pool's controller, or zero if it is unknown."""
-    covered = pool.scope is Scope.WORKERS or pool.provider in RESYNCING_PROVIDERS
-    return poll.parameters.sync_period if covered else timedelta(0)
+    if pool.scope is Scope.WORKERS or pool.provider in RESYNCING_PROVIDERS:
+        return poll.parameters.sync_period
+    return timedelta(0)

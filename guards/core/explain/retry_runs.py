@@ -7,7 +7,7 @@ remedy first makes Cluster API ask for the successor.
 from collections.abc import Iterable
 from dataclasses import replace
 
-from guards.core.explain.other_runs import next_run
+from guards.core.explain.other_runs import next_run, stop_active_run, was_seen_ready
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_of, is_failing, what_else_is_missing
 from guards.core.gate.conditions.data_safety import blocked_replicas
@@ -38,21 +38,31 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
     """Return the retry of each record's successor that may hold data, if no other machine is missing.
 
     If workers are missing that Cluster API holds back for the control plane's upgrade, return how to get them.
-    `active` says that a run goes on, behind which the retry would queue.
+    `active` means that a run is in progress, behind which the retry would queue.
     """
-    found = []
+    remedies: list[Remedy] = []
     for record in records:
-        successor, pool = successor_of(poll, record), pool_of(poll, record)
-        if successor is None or pool is None or pool.exempt or not (record.was_ready and record.gone_at):
+        successor = successor_of(poll, record)
+        pool = pool_of(poll, record)
+        if successor is None or pool is None or pool.exempt:
             continue
-        if successor.maintenance_marks:
+        if not record.was_ready:
+            continue  # the successor holds no data, so it goes without being named
+        if not record.gone_at or successor.maintenance_marks:
             continue
-        if not any(what_else_is_missing(poll, successor)):
-            found.append(_retry(poll, record, pool, successor, active=active))
-            continue
-        short = [e for e in poll.snapshot.pools if blocked_replicas(poll, e) and could_join_now(poll.snapshot, e)]
-        found += [commands.creating_during_the_upgrade(poll, each) for each in short[:1]]
-    return tuple(dict.fromkeys(found))
+        if any(what_else_is_missing(poll, successor)):
+            remedies += _creating_missing_workers(poll)
+        else:
+            remedies.append(_retry(poll, record, pool, successor, active=active))
+    return tuple(dict.fromkeys(remedies))
+
+
+def _creating_missing_workers(poll: Poll) -> list[Remedy]:
+    """Return how to complete the first pool that waits for the control plane's upgrade, but could join before it."""
+    for pool in poll.snapshot.pools:
+        if blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
+            return [commands.creating_during_the_upgrade(poll, pool)]
+    return []
 
 
 def after_a_commit(poll: Poll, ending: Finding) -> Finding:
@@ -68,31 +78,44 @@ def after_a_commit(poll: Poll, ending: Finding) -> Finding:
 
 
 def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
+    """Return the steps that make Cluster API ask for the successor, followed by the run that names it."""
     commits, takes_down = _commit(poll, pool, successor)
     commits += _other_commits(poll, pool, successor)
-    steps = [Step(f"{' and '.join(commits)}, and wait until that is applied")] if commits else []
+    steps = []
+    if commits:
+        steps.append(Step(f"{' and '.join(commits)}, and wait until that is applied"))
     if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
         # A revert would downgrade the members that have the new version already.
         steps += commands.creating_during_the_upgrade(poll, pool).steps
     steps += _marks(poll, record, pool, successor)
     if takes_down:
-        wait = format_duration(poll.parameters.repair_after)
+        delay = format_duration(poll.parameters.repair_after)
         text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
-        steps.append(Step(f"{text}; a run removes it after {wait}"))
+        steps.append(Step(f"{text}; a run removes it after {delay}"))
     if active:
-        steps.append(Step("stop the active run", commands.cli(poll, "stop")))
+        steps.append(stop_active_run(poll))
     elif commits:
         steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
     steps.append(_submit(poll, successor))
 
-    proven = _storage_proves_the_copies(poll, record)
-    condition = f"if the spec of {successor.name} is at fault" + ("" if proven else " and its data exists elsewhere")
-    steps[0] = replace(steps[0], text=f"{condition}, {steps[0].text}")
-    *first, last = steps
-    retry = new_run(last.command, *first, text=last.text, loss=Risk.SAFEGUARDS if proven else Risk.DATA)
-    if not (commits or takes_down) and _is_reverted(poll, pool, successor) and _may_lead(poll, record, successor):
+    retry = _as_remedy(poll, record, successor, steps)
+    if commits or takes_down:
+        return retry
+    if _is_reverted(poll, pool, successor) and _may_lead(poll, record, successor):
         return replace(retry, purpose=Purpose.FINISH)
     return retry
+
+
+def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[Step]) -> Remedy:
+    """Return the steps of a retry with what the operator must know to be true, and what it can lose."""
+    condition = f"if the spec of {successor.name} is at fault"
+    loss = Risk.SAFEGUARDS
+    if not _storage_proves_the_copies(poll, record):
+        condition += " and its data exists elsewhere"
+        loss = Risk.DATA
+    opening = replace(steps[0], text=f"{condition}, {steps[0].text}")
+    *before, submit = [opening, *steps[1:]]
+    return new_run(submit.command, *before, text=submit.text, loss=loss)
 
 
 def _submit(poll: Poll, successor: Machine) -> Step:
@@ -119,8 +142,7 @@ def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
 
 def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
     """Return whether nothing is worth trying before the retry."""
-    gate = gate_of(poll.snapshot)
-    if gate.missing or poll.snapshot.cluster.hold is not None or poll.blocking_pauses:
+    if gate_of(poll.snapshot).missing or poll.snapshot.cluster.hold is not None or poll.blocking_pauses:
         return False  # the run would be refused
     if any(machine.maintenance_marks for machine in poll.snapshot.machines):
         return False  # the maintenance may be why a check fails, and the retry would wait for its end
@@ -129,7 +151,7 @@ def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
     if successor.node_ready is not Ready.TRUE:
         return False  # it may have worked before it failed, and a repair would keep its data
     # No hook or check can have failed on a successor that no run has seen Ready.
-    return any(stored.successor == successor.name and stored.was_ready for stored in gate.records.replacements)
+    return was_seen_ready(poll, successor)
 
 
 def _commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool]:
@@ -160,11 +182,11 @@ def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
 def _older_sets(pool: Pool, successor: Machine) -> list[MachineSet]:
     """Return the MachineSets with replicas that precede the successor's. A control plane has none."""
     older = []
-    for each in pool.sets:
-        if each.uid == successor.machine_set:
+    for machine_set in pool.sets:
+        if machine_set.uid == successor.machine_set:
             break
-        if each.replicas:
-            older.append(each)
+        if machine_set.replicas:
+            older.append(machine_set)
     return older
 
 
@@ -174,8 +196,9 @@ def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
         return False  # the topology controller clones the templates under new names, which yields a new MachineSet
     for machine in members(poll.snapshot, pool, machine_set):
         reverted = replace(pool, version=machine.version)
-        if any(never_created(reverted, each) for each in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
-            return False
+        for control_plane in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
+            if never_created(reverted, control_plane):
+                return False
     return True
 
 
@@ -185,13 +208,17 @@ def _marks(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> l
     is_next = successor.outdated and by_priority(poll.snapshot, pool, machines)[0] is successor
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
-    peers = [m for m in machines if m is not successor and m.machine_set == successor.machine_set]
+    peers = [peer for peer in machines if peer is not successor and peer.machine_set == successor.machine_set]
     text = f"make {successor.name} go first"
     if record.in_place:  # the annotation survives the update, and the provider would then keep picking this machine
         text += ", and remove the annotation once its update has begun"
-    marks = [commands.mark(poll, successor.name)] if peers and not successor.goes_first else []
-    marks += [commands.unmark(poll, peer.name) for peer in peers if peer.goes_first]
-    return [Step(text, command) for command in marks]
+    steps = []
+    if peers and not successor.goes_first:
+        steps.append(Step(text, commands.mark(poll, successor.name)))
+    for peer in peers:
+        if peer.goes_first:
+            steps.append(Step(text, commands.unmark(poll, peer.name)))
+    return steps
 
 
 def _storage_proves_the_copies(poll: Poll, record: Replacement) -> bool:
@@ -200,7 +227,9 @@ def _storage_proves_the_copies(poll: Poll, record: Replacement) -> bool:
     An entry whose disks are kept expects them back, and so asks for no other copy.
     """
     entries = [entry.name for entry in parse_storage(poll.parameters.storage) if entry.disks is Disks.WIPED]
-    if not entries or any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
+    if not entries:
+        return False
+    if any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
         return False
     hooks = hooks_in(poll, record.pool, Phase.AFTER_MACHINE)
     checks = [check.name.partition("/")[0] for check in checks_of(poll, [record.pool])]

@@ -11,16 +11,22 @@ MOST_NAMED = 3
 
 
 def setup_ahead(poll: Poll) -> list[Finding]:
-    """Return the `storage-setup` failures of the pools that wait for their turn. The first pool reports its own."""
+    """Return the `storage-setup` failures of the pools that wait for their turn."""
     if not poll.snapshot.probed.outcomes.get(Probe.STORAGE):
         return []
     turns = [turn for turn in plan(poll) if turn.pool in poll.pools]
-    reported = {wait.key for turn in turns for wait in turn.waits}
-    findings: dict[str, Finding] = {}
-    for turn in turns[1:]:
+    reported: set[str] = set()
+    for turn in turns:
+        reported.update(wait.key for wait in turn.waits)
+
+    findings = []
+    for turn in turns[1:]:  # the first pool reports its failures as waits
         for outcome in against_a_wipe(poll, turn.pool, to_be_wiped(poll, turn.pool)):
+            if outcome.rule != "storage-setup" or outcome.status is not Status.FAILED:
+                continue
             key = f"{outcome.rule}/{outcome.name}"
-            if outcome.rule == "storage-setup" and outcome.status is Status.FAILED and key not in reported:
+            if key not in reported:
+                reported.add(key)
                 text = f"will be held when its turn comes: {outcome.text}"
-                findings.setdefault(key, Finding(outcome.rule, text, outcome.pool, remedies=outcome.remedies, key=key))
-    return list(findings.values())[:MOST_NAMED]
+                findings.append(Finding(outcome.rule, text, outcome.pool, remedies=outcome.remedies, key=key))
+    return findings[:MOST_NAMED]

@@ -2,6 +2,7 @@
 
 import json
 import shlex
+from collections.abc import Iterable
 
 from guards.core.model import Machine, Pool, Reference
 from guards.core.poll import Poll
@@ -67,6 +68,12 @@ def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge:
 def kubectl(poll: Poll, arguments: str) -> str:
     """Return a kubectl command in the Cluster's namespace."""
     return f"kubectl -n {poll.snapshot.cluster.namespace} {arguments}"
+
+
+def talosctl(machines: Iterable[Machine], arguments: str) -> str:
+    """Return a talosctl command for these machines. One without an address is listed by its name."""
+    nodes = [machine.addresses[0] if machine.addresses else machine.name for machine in machines]
+    return f"talosctl -n {','.join(nodes)} {arguments}"
 
 
 def describe_machines(poll: Poll, *machines: Machine) -> str:

@@ -70,29 +70,33 @@ def with_departures(poll: Poll) -> Poll:
     if not hosts:
         return poll
 
-    machines = {machine.name: machine for machine in poll.snapshot.machines}
-    for host in list(hosts.values()):
-        owner = machines.get(host.machine)
-        if host.permitted is None and (owner is None or is_departing(owner)):
-            hosts[host.server] = replace(host, permitted=_left_with_a_permit(poll, host, owner))
-        if owner is not None:  # a mark cannot stop a deletion that has begun, but it can still save the disks
-            hosts[host.server] = replace(hosts[host.server], marked=bool(owner.maintenance_marks))
-
-    occupied = {machine.server for machine in poll.snapshot.machines}
-    for host in list(hosts.values()):
-        if host.machine in machines:
-            continue
-        if host.server in occupied:
-            del hosts[host.server]
-        elif host.stage is HostStage.IN_USE:
-            hosts[host.server] = _reaching(poll, host, HostStage.LEFT)
-        elif not reads_servers(poll) and replacement_of(poll, host) is None:
-            del hosts[host.server]  # nothing shows that this host lacks a BMC, and no Machine waits for it
-
+    hosts = _following_their_machines(poll, hosts)
     left = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
     for host in left[:-MOST_HOSTS]:
         del hosts[host.server]
     return poll.remembering(freed_hosts=hosts)
+
+
+def _following_their_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
+    """Return the hosts that are still to be tracked, updated with what has become of their Machines."""
+    machines = {machine.name: machine for machine in poll.snapshot.machines}
+    occupied = {machine.server for machine in poll.snapshot.machines}
+    tracked = {}
+    for server, host in hosts.items():
+        owner = machines.get(host.machine)
+        if host.permitted is None and (owner is None or is_departing(owner)):
+            host = replace(host, permitted=_left_with_a_permit(poll, host, owner))
+
+        if owner is not None:  # a mark cannot stop a deletion that has begun, but it can still save the disks
+            host = replace(host, marked=bool(owner.maintenance_marks))
+        elif server in occupied:
+            continue  # another Machine has the host now
+        elif host.stage is HostStage.IN_USE:
+            host = _reaching(poll, host, HostStage.LEFT)
+        elif not reads_servers(poll) and replacement_of(poll, host) is None:
+            continue  # nothing shows that this host lacks a BMC, and no Machine waits for it
+        tracked[server] = host
+    return tracked
 
 
 def _left_with_a_permit(poll: Poll, host: FreedHost, machine: Machine | None) -> bool:

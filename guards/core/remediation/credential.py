@@ -6,7 +6,8 @@ from guards.core.evidence import Credential
 from guards.parameters import Parameters
 from guards.shared.durations import format_duration
 
-ADMIN, OPERATOR = "os:admin", "os:operator"
+ADMIN = "os:admin"
+OPERATOR = "os:operator"
 VALID_FOR = timedelta(minutes=10)
 """The minimum remaining validity of a credential, so that it is refused up front and cannot expire mid-action."""
 
@@ -19,13 +20,13 @@ def unusable(credential: Credential, now: datetime, parameters: Parameters) -> s
             f"the Talos credential has {roles}: os:operator is enough (talosctl config new --roles {OPERATOR}), or "
             "submit with --allow-talos-admin"
         )
-    if not {ADMIN, OPERATOR} & set(credential.roles):
+    if ADMIN not in credential.roles and OPERATOR not in credential.roles:
         return f"the Talos credential has {roles}, a reboot needs {OPERATOR}: talosctl config new --roles {OPERATOR}"
-    left = credential.not_after - now
-    if left < VALID_FOR:
-        ends = f"expires in {format_duration(left)}" if left > timedelta(0) else "has expired"
+    remaining = credential.not_after - now
+    if remaining < VALID_FOR:
+        expiry = f"expires in {format_duration(remaining)}" if remaining > timedelta(0) else "has expired"
         return (
-            f"the Talos credential {ends} ({credential.not_after:%Y-%m-%d %H:%M} UTC), {format_duration(VALID_FOR)} "
+            f"the Talos credential {expiry} ({credential.not_after:%Y-%m-%d %H:%M} UTC), {format_duration(VALID_FOR)} "
             f"needed: talosctl config new --roles {OPERATOR}"
         )
     return None

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from guards.core.evidence import Answer, EtcdView, Round
-from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
+from guards.core.lease_state import Action, LeaseState, State
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import Order
-from guards.parameters import BudgetScope, Parameters, Remediate, Scope
+from guards.parameters import BudgetScope, Remediate, Scope
 
 EVIDENCE_AGE = timedelta(seconds=10)
 
@@ -21,14 +21,18 @@ class Violated(AssertionError):
     """Raised when an action would violate a safety invariant. The message names the invariants and the action."""
 
 
-def assert_before_act(order: Order, poll: Poll, answers: Round, ledger: LeaseState) -> None:
+def assert_before_act(order: Order, poll: Poll, answers: Round, lease_state: LeaseState) -> None:
     """Raise Violated if the planned reboot or delete (`order`) would break a safety invariant.
 
-    `ledger` is the state stored in the Lease. The action must already be recorded there as intended.
+    The action must already be recorded in the Lease as intended.
     """
-    broken = [*_invariants(order, poll, answers, ledger)]
-    if broken:
-        raise Violated(f"{order.rung.action} of Machine {order.machine.name} would violate {'; '.join(broken)}")
+    violated = [
+        *_violated_by_the_cluster(order, poll, answers),
+        *_violated_by_the_records(order, poll, lease_state),
+        *_violated_by_the_order(order, poll, answers),
+    ]
+    if violated:
+        raise Violated(f"{order.rung.action} of Machine {order.machine.name} would violate {'; '.join(violated)}")
 
 
 def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: timedelta) -> bool:
@@ -38,84 +42,125 @@ def too_old(snapshot: Snapshot, answers: Round, now: datetime, server_ahead: tim
     would miss time during which its host was frozen.
     """
     oldest = min(snapshot.taken_at, answers.begun_at)
-    return max(now - oldest, now + server_ahead - oldest - snapshot.server_ahead) > EVIDENCE_AGE
+    age_on_the_pod = now - oldest
+    age_on_the_server = (now + server_ahead) - (oldest + snapshot.server_ahead)
+    return max(age_on_the_pod, age_on_the_server) > EVIDENCE_AGE
 
 
-def _invariants(order: Order, poll: Poll, answers: Round, ledger: LeaseState) -> Iterator[str]:
-    """Yield the safety invariants that this reboot or delete would violate.
+def _violated_by_the_cluster(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
+    """Yield the invariants that fail because the cluster cannot spare the machine."""
+    machine, snapshot = order.machine, poll.snapshot
+    scopes = [scope for scope in Scope if poll.parameters.covers(scope)]
+    if machine.scope is Scope.CONTROL_PLANE and poll.parameters.budget_scope is BudgetScope.SCOPE:
+        scopes = [machine.scope]  # workers depend on the control plane, but not the reverse
+    peers = [peer for peer in snapshot.machines if peer.scope in scopes and peer.uid != machine.uid]
+    replicas = sum(pool.replicas for pool in snapshot.pools if pool.scope in scopes)
 
-    They are computed from the raw observations, independently of the rules that chose the action.
-    """
-    machine, action = order.machine, order.rung.action
-    snapshot, parameters = poll.snapshot, poll.parameters
-    beside = [scope for scope in Scope if parameters.covers(scope)]
-    if machine.scope is Scope.CONTROL_PLANE and parameters.budget_scope is BudgetScope.SCOPE:
-        beside = [machine.scope]  # workers depend on the control plane, but not the reverse
-    others = [m for m in snapshot.machines if m.scope in beside and m.uid != machine.uid]
-    slots = sum(pool.replicas for pool in snapshot.pools if pool.scope in beside)
-    if not all(_is_well(m, answers) for m in others) or len(others) != slots - 1:
+    if not all(_is_confirmed_available(peer, answers) for peer in peers) or len(peers) != replicas - 1:
         yield "available-peers (another machine is missing, is not confirmed available, or does not answer)"
-    if machine.scope is Scope.CONTROL_PLANE and not _keeps_quorum(machine, others, answers):
+    if machine.scope is Scope.CONTROL_PLANE and not _have_quorum(peers, answers):
         yield "etcd-quorum (too few healthy etcd members would remain)"
-    unsafe = {each.machine for pool in snapshot.pools for each in pool.deletions if each.unsafe}
-    if action is Action.DELETE and machine.name in unsafe:
+    if order.rung.action is Action.DELETE and _is_unsafe_to_delete(machine, snapshot):
         yield "etcd-quorum (the provider's hook would not remove its etcd member)"
-    yield from _counted(machine, action, ledger, snapshot, parameters)
-    if machine.foreign or machine.paused or machine.deleting_since or snapshot.cluster.uid != poll.memory.cluster_uid:
+
+
+def _violated_by_the_records(order: Order, poll: Poll, lease_state: LeaseState) -> Iterator[str]:
+    """Yield the invariants that the reboots and deletes in the Lease violate. They include the planned action."""
+    planned = (order.machine.uid, order.rung.action)
+    counted = []
+    for record in lease_state.acts:
+        if record.action is Action.REBOOT and record.state is State.REFUSED:
+            continue  # it has done nothing to the machine
+        counted.append(record)
+
+    recent = [record for record in counted if poll.snapshot.taken_at - record.at < timedelta(hours=24)]
+    if len(recent) > poll.parameters.max_remediations:
+        yield "action-limit (more actions than maxRemediations)"
+    if sum((record.uid, record.action) == planned for record in counted) != 1:
+        yield "once-only (not exactly one action of this kind on this Machine)"
+    intended = [(record.uid, record.action) for record in lease_state.acts if record.state is State.INTENDED]
+    if intended != [planned]:
+        yield "recorded-intent (no recorded intent, or more than this one)"
+
+
+def _violated_by_the_order(order: Order, poll: Poll, answers: Round) -> Iterator[str]:
+    """Yield the invariants that fail because the order has the wrong machine, the wrong action or no evidence."""
+    machine = order.machine
+    if not _is_in_acting_scope(machine, poll):
         yield "acting-scope (outside the acting scope)"
     if not machine.uid or not machine.resource_version:
         yield "exact-object (no UID or resourceVersion for the preconditions)"
-    own = answers.machines.get(machine.uid)
-    says_well = isinstance(own, Answer) and own.ready
-    if says_well or machine.ready is Ready.TRUE or machine.stale or machine.unread or machine.updating:
+    if not _is_confirmed_down(machine, answers):
         yield "confirmed-down (it is not confirmed down)"
-    if action is Action.DELETE and parameters.remediate is Remediate.REBOOT:
+    if order.rung.action is Action.DELETE and poll.parameters.remediate is Remediate.REBOOT:
         yield "allowed-action (remediate is reboot)"
-    itself = own.hostname if isinstance(own, Answer) else machine.node
-    if not parameters.node_name or parameters.node_name in (machine.node, itself, *machine.hostnames):
+    if _may_host_this_pod(machine, poll, answers):
         yield "own-node (the node this runs on)"
     if not order.why:
         yield "named-evidence (no evidence named)"
 
 
-def _counted(
-    machine: Machine, action: Action, ledger: LeaseState, snapshot: Snapshot, parameters: Parameters
-) -> Iterator[str]:
-    """Yield each safety invariant that the reboots and deletes recorded in the Lease violate.
-
-    At most `maxRemediations` actions are allowed in 24 hours (`action-limit`). The planned action must be recorded
-    exactly once for this Machine (`once-only`). It must be the only action marked as about to be sent
-    (`recorded-intent`).
-    """
-    real = [act for act in ledger.acts if not (act.action is Action.REBOOT and act.state is State.REFUSED)]
-    recent = [act for act in real if snapshot.taken_at - act.at < timedelta(hours=24)]
-    if len(recent) > parameters.max_remediations:
-        yield "action-limit (more actions than maxRemediations)"
-    if sum(act.uid == machine.uid and act.action is action for act in real) != 1:
-        yield "once-only (not exactly one action of this kind on this Machine)"
-    intents: list[RemediationRecord] = [act for act in ledger.acts if act.state is State.INTENDED]
-    if [(act.uid, act.action) for act in intents] != [(machine.uid, action)]:
-        yield "recorded-intent (no recorded intent, or more than this one)"
-
-
-def _is_well(machine: Machine, answers: Round) -> bool:
-    seen = machine.ready is Ready.TRUE and not (machine.stale or machine.unread)
-    untouched = machine.deleting_since is None and not (machine.updating or machine.unmet or machine.foreign)
-    settled = machine.available is Ready.TRUE or machine.scope is Scope.CONTROL_PLANE
-    answer = answers.machines.get(machine.uid)
-    return seen and untouched and settled and isinstance(answer, Answer) and answer.stage in ("booting", "running")
-
-
-def _keeps_quorum(target: Machine, others: list[Machine], answers: Round) -> bool:
-    """Return whether etcd keeps its quorum without the target.
-
-    Every listed member has a vote, and only members that responded count as alive.
-    """
-    views = [answers.etcd.get(m.uid) for m in others if m.scope is Scope.CONTROL_PLANE]
-    alive = [view for view in views if isinstance(view, EtcdView)]
-    if len(alive) < 2 or len(alive) != len(views):
+def _is_confirmed_available(machine: Machine, answers: Round) -> bool:
+    if machine.ready is not Ready.TRUE or machine.stale or machine.unread:
         return False
-    listed = {member.id for view in alive for member in view.members}
-    left = {view.member_id for view in alive} & listed
-    gone = listed - left
-    return len(gone) <= 1 and 2 * len(left) > len(listed) and all(not m.learner for v in alive for m in v.members)
+    if machine.deleting_since is not None or machine.updating:
+        return False
+    if machine.unmet or machine.foreign:
+        return False
+    # A worker must also have been Ready for `minReadySeconds`.
+    if machine.scope is not Scope.CONTROL_PLANE and machine.available is not Ready.TRUE:
+        return False
+    answer = answers.machines.get(machine.uid)
+    return isinstance(answer, Answer) and answer.stage in ("booting", "running")
+
+
+def _have_quorum(peers: list[Machine], answers: Round) -> bool:
+    """Return whether the peers keep etcd's quorum without the machine to remediate."""
+    responses = [answers.etcd.get(peer.uid) for peer in peers if peer.scope is Scope.CONTROL_PLANE]
+    views = [response for response in responses if isinstance(response, EtcdView)]
+    if len(views) < 2 or len(views) != len(responses):
+        return False
+    # Every listed member has a vote, but only those that have responded count as alive.
+    voters = set()
+    for view in views:
+        for member in view.members:
+            if member.learner:
+                return False  # the membership is changing
+            voters.add(member.id)
+    alive = {view.member_id for view in views} & voters
+    if len(voters - alive) > 1:
+        return False  # the machine to remediate explains only one silent member
+    return 2 * len(alive) > len(voters)
+
+
+def _is_unsafe_to_delete(machine: Machine, snapshot: Snapshot) -> bool:
+    for pool in snapshot.pools:
+        for deletion in pool.deletions:
+            if deletion.machine == machine.name and deletion.unsafe:
+                return True
+    return False
+
+
+def _is_in_acting_scope(machine: Machine, poll: Poll) -> bool:
+    if machine.foreign or machine.paused or machine.deleting_since:
+        return False
+    return poll.snapshot.cluster.uid == poll.memory.cluster_uid  # another Cluster may have taken the name
+
+
+def _is_confirmed_down(machine: Machine, answers: Round) -> bool:
+    answer = answers.machines.get(machine.uid)
+    if isinstance(answer, Answer) and answer.ready:
+        return False  # Talos contradicts Cluster API
+    if machine.stale or machine.unread:
+        return False
+    return machine.ready is not Ready.TRUE and not machine.updating
+
+
+def _may_host_this_pod(machine: Machine, poll: Poll, answers: Round) -> bool:
+    pod_node = poll.parameters.node_name
+    if not pod_node:
+        return True  # the pod could be on any machine
+    answer = answers.machines.get(machine.uid)
+    if isinstance(answer, Answer) and answer.hostname == pod_node:
+        return True
+    return pod_node in (machine.node, *machine.hostnames)

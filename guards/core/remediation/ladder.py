@@ -26,37 +26,39 @@ class Rung:
     """The machine's boot time before the reboot, in Unix seconds."""
 
 
-def rung(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
+def rung(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) -> Rung | Finding:
     """Return the next remediation action (reboot or delete) for a stuck machine.
 
     If this run has nothing left to try, return a Finding that explains why.
     """
-    deleted, rebooted = (act_on(ledger, machine.uid, action) for action in (Action.DELETE, Action.REBOOT))
+    deleted = act_on(lease_state, machine.uid, Action.DELETE)
     if deleted is not None:
         return _exhausted(machine, poll, f"{deleted}: it is not repeated")
+    rebooted = act_on(lease_state, machine.uid, Action.REBOOT)
     if rebooted is None:
-        return _reboot(machine, poll, ledger, answers)
+        return _reboot(machine, poll, lease_state, answers)
+    # A reboot that may never have happened is no reason to escalate.
     if rebooted.state not in (State.PROVEN, State.NOT_BACK):
         return _exhausted(machine, poll, f"{rebooted}: it is not repeated")
     return _delete(machine, poll, answers, f"{rebooted} did not fix it")
 
 
-def _reboot(machine: Machine, poll: Poll, ledger: LeaseState, answers: Round) -> Rung | Finding:
+def _reboot(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Round) -> Rung | Finding:
     """Return the remediation action for a stuck machine that has not been rebooted yet.
 
     This is normally a reboot. If the machine's Talos API has stayed unreachable, escalate to deleting it, if allowed.
     """
-    refused = refusals(ledger, machine.uid)
+    refused = refusals(lease_state, machine.uid)
     if len(refused) >= REFUSALS:
-        reason_why = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
-        return _exhausted(machine, poll, reason_why)
-    own = answers.machines.get(machine.uid)
-    if isinstance(own, Answer):
-        return Rung(Action.REBOOT, "", own.boot_time)
-    if not is_unreachable(own) or not has_stayed_silent(machine, poll):
-        return Rung(Action.REBOOT, "")
-    silent = format_duration(poll.now - poll.memory.silent_since[machine.uid])
-    return _delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent}")
+        reason = f"Talos has refused {len(refused)} reboots (the last at {refused[-1].at:%H:%M:%S} UTC)"
+        return _exhausted(machine, poll, reason)
+    answer = answers.machines.get(machine.uid)
+    if isinstance(answer, Answer):
+        return Rung(Action.REBOOT, "", answer.boot_time)
+    if is_unreachable(answer) and has_stayed_silent(machine, poll):
+        silent_for = format_duration(poll.now - poll.memory.silent_since[machine.uid])
+        return _delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
+    return Rung(Action.REBOOT, "")  # the objections forbid it, and report why the machine does not answer
 
 
 def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
@@ -70,26 +72,23 @@ def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
 
 
 def _delete(machine: Machine, poll: Poll, answers: Round, reason: str) -> Rung | Finding:
+    """Return the delete of a machine that a reboot cannot help, or why it is not deleted."""
     if poll.parameters.remediate is Remediate.REBOOT:
         return _exhausted(machine, poll, f"{reason}, and remediate is reboot, so it is not deleted")
-    outdated = [*machine.outdated, *_unknown(machine, poll.snapshot)]
+    # A machine that is not known to be up to date counts as outdated.
+    outdated = [*machine.outdated, *_doubts_about_its_spec(machine, poll.snapshot)]
     if outdated and not left_etcd(machine, poll.snapshot, answers):
-        return _exhausted(
-            machine,
-            poll,
-            f"{reason}, and it is outdated ({outdated[0]}): its replacement might be built from the old "
-            "template again, so its controller must replace it",
-        )
+        risk = "its replacement might be built from the old template again, so its controller must replace it"
+        return _exhausted(machine, poll, f"{reason}, and it is outdated ({outdated[0]}): {risk}")
     return Rung(Action.DELETE, reason)
 
 
-def _unknown(machine: Machine, snapshot: Snapshot) -> list[str]:
-    """Return the reasons why the run cannot tell whether the machine is up to date.
-
-    Remediation treats a machine with any such reason as outdated.
-    """
-    pools = [pool for pool in snapshot.pools_of(machine.scope) if pool.name == machine.pool]
-    return [why for pool in pools for why in pool.unknown] if pools else ["its pool is not known"]
+def _doubts_about_its_spec(machine: Machine, snapshot: Snapshot) -> tuple[str, ...]:
+    """Return the reasons why the run cannot determine whether the machine is up to date."""
+    for pool in snapshot.pools_of(machine.scope):
+        if pool.name == machine.pool:
+            return pool.unknown
+    return ("its pool is not known",)
 
 
 def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
@@ -99,8 +98,8 @@ def left_etcd(machine: Machine, snapshot: Snapshot, answers: Round) -> bool:
     """
     if machine.scope is not Scope.CONTROL_PLANE:
         return False
-    others = [m for m in snapshot.machines_of(Scope.CONTROL_PLANE) if m.uid != machine.uid]
-    return is_member(machine, others, answers.etcd, answers.machines) is False
+    peers = [peer for peer in snapshot.machines_of(Scope.CONTROL_PLANE) if peer.uid != machine.uid]
+    return is_member(machine, peers, answers.etcd, answers.machines) is False  # None means that it is unknown
 
 
 def _exhausted(machine: Machine, poll: Poll, why: str) -> Finding:
@@ -117,20 +116,19 @@ def is_unreachable(answer: Answer | Unanswered | None) -> bool:
     return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNREACHABLE
 
 
-def is_itself(machine: Machine, answer: Answer, everybody: Iterable[Machine]) -> bool:
+def is_itself(machine: Machine, answer: Answer, all_machines: Iterable[Machine]) -> bool:
     """Return whether the response came from this machine.
 
     The hostname must match its Node or, if it has no Node yet, must not match any other machine's.
     """
     if machine.node:
         return same_host(machine.node, answer.hostname)
-    return not any(same_host(other.node, answer.hostname) for other in everybody)
+    return not any(same_host(other.node, answer.hostname) for other in all_machines)
 
 
 def is_maintenance(answer: Answer | Unanswered | None) -> bool:
-    """Return whether the machine appears to be in Talos maintenance mode, because its certificate is not from the
-    cluster's CA.
+    """Return whether the machine appears to be in Talos maintenance mode.
 
-    Either the machine was wiped, or its address now belongs to an unrelated machine.
+    Its certificate is not from the cluster's CA, so it was wiped, or its address now belongs to an unrelated machine.
     """
     return isinstance(answer, Unanswered) and answer.why is NoAnswer.UNKNOWN_AUTHORITY

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
+from itertools import combinations
 from urllib.parse import urlsplit
 
 from guards.core.evidence import Answer, Member, Unanswered, is_ip, same_host
@@ -26,83 +27,99 @@ class Matches:
     """The reasons why etcd members could not be matched to Machines with certainty. Empty if they could."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Identity:
+    """A machine, and the host names by which etcd may know it."""
+
+    machine: Machine
+    hostnames: frozenset[str]
+
+    def has_name(self, hostname: str) -> bool:
+        return any(same_host(name, hostname) for name in self.hostnames)
+
+    def is_at(self, host: str) -> bool:
+        """Return whether the host of a peer URL, which is a name or an IP address, refers to this machine."""
+        if not is_ip(host):
+            return self.has_name(host)
+        return any(ip_address(host) == ip_address(address) for address in self.machine.addresses if is_ip(address))
+
+    def has_peer_url_of(self, member: Member) -> bool:
+        return any(self.is_at(host) for host in _peer_hosts(member))
+
+
 def match(
     target: Machine,
     others: Sequence[Machine],
     members: Sequence[Member],
-    own: Mapping[str, int],
+    reported_ids: Mapping[str, int],
     answers: Mapping[str, Answer | Unanswered],
 ) -> Matches:
     """Work out which etcd member belongs to which Machine.
 
     `target` is the stuck machine, which may have no member. `others` are the other control-plane machines, which must
-    each have one. `own` maps the UID of each of them to the member ID that it reported for itself.
+    each have one. `reported_ids` maps the UID of each of them to the member ID that it reported for itself.
     """
-    machines = (target, *others)
-    names = {m.uid: frozenset(_names(m, answers.get(m.uid))) for m in machines}
-    by_id = {member.id: member for member in members}
-    doubts = [*_shared_names(machines, names)]
-    found: dict[str, Member] = {}
-    for machine in others:
-        member = by_id[own[machine.uid]]
-        found[machine.uid] = member
-        doubts += _contradictions(machine, member, names, machines)
-    rest = [member for member in members if member.id not in own.values()]
-    if len(rest) == 1:
-        found[target.uid] = rest[0]
-        doubts += _contradictions(target, rest[0], names, machines)
-    elif rest:
-        unclaimed = ", ".join(_named(member) for member in rest)
-        doubts.append(f"{unclaimed} belong to no machine but {target.name}, which has one at most")
-    return Matches(found, sum(not member.learner for member in members), tuple(doubts))
+    identities = [_identify(machine, answers.get(machine.uid)) for machine in (target, *others)]
+    target_identity, *peers = identities
+    doubts = list(_shared_names(identities))
+
+    members_by_id = {member.id: member for member in members}
+    matched: dict[str, Member] = {}
+    for peer in peers:
+        member = members_by_id[reported_ids[peer.machine.uid]]
+        matched[peer.machine.uid] = member
+        doubts += _contradictions(peer, member, identities)
+
+    # The target may be unable to report its member, so it gets the one that is left over.
+    unclaimed = [member for member in members if member.id not in reported_ids.values()]
+    if len(unclaimed) == 1:
+        matched[target.uid] = unclaimed[0]
+        doubts += _contradictions(target_identity, unclaimed[0], identities)
+    elif unclaimed:
+        listed = ", ".join(_describe(member) for member in unclaimed)
+        doubts.append(f"{listed} belong to no machine but {target.name}, which has one at most")
+    voters = sum(not member.learner for member in members)
+    return Matches(matched, voters, tuple(doubts))
 
 
-def _names(machine: Machine, answer: Answer | Unanswered | None) -> Iterator[str]:
-    """Yield the machine's host names: its Node name, its addresses of type Hostname, and the name
-    that Talos reports.
-    """
-    yield from filter(None, (machine.node, *machine.hostnames))
+def _identify(machine: Machine, answer: Answer | Unanswered | None) -> _Identity:
+    """Collect the machine's Node name, its addresses of type Hostname, and the name that Talos reports."""
+    hostnames = {name for name in (machine.node, *machine.hostnames) if name}
     if isinstance(answer, Answer):
-        yield answer.hostname
+        hostnames.add(answer.hostname)
+    return _Identity(machine, frozenset(hostnames))
 
 
-def _shared_names(machines: Sequence[Machine], names: Mapping[str, frozenset[str]]) -> Iterator[str]:
-    for index, machine in enumerate(machines):
-        for other in machines[index + 1 :]:
-            if any(same_host(one, two) for one in names[machine.uid] for two in names[other.uid]):
-                yield f"{machine.name} and {other.name} have the same host name"
+def _shared_names(identities: Sequence[_Identity]) -> Iterator[str]:
+    for first, second in combinations(identities, 2):
+        if any(first.has_name(name) for name in second.hostnames):
+            yield f"{first.machine.name} and {second.machine.name} have the same host name"
 
 
-def _contradictions(
-    machine: Machine, member: Member, names: Mapping[str, frozenset[str]], machines: Sequence[Machine]
-) -> Iterator[str]:
-    if not any(same_host(name, member.hostname) for name in names[machine.uid]):
-        known = ", ".join(sorted(names[machine.uid])) or "no name yet"
-        yield f"{_named(member)} cannot be matched to {machine.name} ({known})"
-    hosts = [*_hosts(member)]
-    own_hosts = [host for host in hosts if _is_at(host, machine, names[machine.uid])]
-    foreign = [m.name for m in machines if m is not machine and any(_is_at(h, m, names[m.uid]) for h in hosts)]
-    if not own_hosts or foreign:
-        seen = ", ".join(member.peer_urls) or "no peer URL"
-        whose = f", which is {' and '.join(foreign)}'s" if foreign else ""
-        expected = ", ".join(machine.addresses) or "no address"
-        yield f"{_named(member)} is reached at {seen}{whose}, and {machine.name} at {expected}"
+def _contradictions(owner: _Identity, member: Member, identities: Sequence[_Identity]) -> Iterator[str]:
+    """Yield the reasons to doubt that the member belongs to its supposed owner."""
+    machine = owner.machine
+    if not owner.has_name(member.hostname):
+        hostnames = ", ".join(sorted(owner.hostnames)) or "no name yet"
+        yield f"{_describe(member)} cannot be matched to {machine.name} ({hostnames})"
+
+    # A peer URL that fits another machine too, as a virtual IP can, identifies neither.
+    rivals = [other.machine.name for other in identities if other is not owner and other.has_peer_url_of(member)]
+    if rivals or not owner.has_peer_url_of(member):
+        urls = ", ".join(member.peer_urls) or "no peer URL"
+        if rivals:
+            urls += f", which is {' and '.join(rivals)}'s"
+        addresses = ", ".join(machine.addresses) or "no address"
+        yield f"{_describe(member)} is reached at {urls}, and {machine.name} at {addresses}"
 
 
-def _is_at(host: str, machine: Machine, names: frozenset[str]) -> bool:
-    """Return whether the host of a peer URL refers to this machine."""
-    if not is_ip(host):
-        return any(same_host(name, host) for name in names)
-    return any(ip_address(host) == ip_address(address) for address in machine.addresses if is_ip(address))
-
-
-def _hosts(member: Member) -> Iterator[str]:
-    """Yield the hosts in the member's peer URLs."""
+def _peer_hosts(member: Member) -> Iterator[str]:
+    """Yield the hosts in the member's peer URLs. A malformed URL has none."""
     for url in member.peer_urls:
         with suppress(ValueError):
             if host := urlsplit(url).hostname:
                 yield host
 
 
-def _named(member: Member) -> str:
+def _describe(member: Member) -> str:
     return f"member {member.hostname or '(not started)'} ({member.id:x})"

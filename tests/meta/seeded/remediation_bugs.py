@@ -21,22 +21,22 @@ BUGS = (
     Bug(
         "b-one-more",
         REMEDIATION,
-        "len(gone) >= allowed",
-        "len(gone) > allowed",
+        "len(done) >= allowed",
+        "len(done) > allowed",
         L + "test_exhausted_remediation_budget_also_blocks_later_runs",
     ),
     Bug(
         "p-any-boot-time",
-        "guards/core/remediation/advice.py",
-        "return min(booted, asked_at - own.up_for) >= since and own.up_for < act.at - before",
+        "guards/core/remediation/proof.py",
+        "return boot_time_shows_it and uptime_shows_it",
         "return True",
         "tests/guards/runner/remediation/test_ladder.py::test_reboot_request_is_repeated_only_if_talos_refused_it",
     ),
     Bug(
         "s-no-act-restarts-the-clock",
         REMEDIATION,
-        "memory.down_since[machine.uid], failed, *acts)",
-        "memory.down_since[machine.uid], failed)",
+        "ready_changed_at, *remediated_at)",
+        "ready_changed_at)",
         "tests/guards/core/remediation/test_rungs.py::test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation",
     ),
     Bug(

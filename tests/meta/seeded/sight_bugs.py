@@ -7,7 +7,8 @@ from tests.meta.seeded.bug import Bug
 DECIDE = "guards/core/rollout/decide.py"
 DONE = "guards/core/rollout/tracking/completion.py"
 PREFLIGHT = "guards/core/rollout/preflight.py"
-REMEDIATION = "guards/core/remediation/advice.py"
+PROOF = "guards/core/remediation/proof.py"
+SILENCE = "guards/core/remediation/silence.py"
 OUT = "tests/guards/core/rollout/test_the_end_of_an_outage.py::"
 N = "tests/guards/core/rollout/test_incomplete_rollouts.py::"
 B = "tests/guards/runner/remediation/test_reboot_proof_and_clocks.py::"
@@ -31,17 +32,17 @@ BUGS = (
     Bug("n-unknown-is-done", DONE, "    if pool.unknown:\n        reasons", "    if False:\n        reasons",
         N + "test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain"),
     # remediation actions
-    Bug("a-unasked-time-counts", REMEDIATION, "before = memory.silent_since if unbroken or memory.asked_at is None else {}", "before = memory.silent_since",
+    Bug("a-unasked-time-counts", SILENCE, "now - memory.asked_at > UNASKED", "False",
         S + "test_unreachable_timer_restarts_after_long_gap_between_queries"),
-    Bug("a-silence-of-all", REMEDIATION, "\n        and _others_answer(machine, answers)", "",
+    Bug("a-silence-of-all", SILENCE, "\n        and _others_answer(machine, answers)", "",
         S + "test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_stuck_machine"),
-    Bug("a-heard-by-others", REMEDIATION, "machine.kubelet_silent\n        and ", "",
+    Bug("a-heard-by-others", SILENCE, "machine.kubelet_silent\n        and ", "",
         S + "test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable"),
     Bug("a-full-disk", "guards/kube/capi/machines.py", "node.status is Ready.TRUE:", "condition(item, where, \"NodeHealthy\").status is Ready.TRUE:",
         "tests/guards/kube/capi/test_machine_signs.py::test_machine_is_not_remediated_if_its_node_is_ready_but_has_a_problem_such_as_disk_pressure"),
-    Bug("a-set-clock-proves", REMEDIATION, "min(booted, asked_at - own.up_for) >= since and own.up_for < act.at - before",
-        "booted >= since", B + "test_machine_whose_clock_was_set_forward_is_not_mistaken_for_having_rebooted"),
-    Bug("a-any-boot-proves", REMEDIATION, "isinstance(own, Answer) and is_itself(machine, own, poll.snapshot.machines)", "isinstance(own, Answer)",
+    Bug("a-set-clock-proves", PROOF, "boot_time_shows_it and uptime_shows_it",
+        "boot_time_shows_it", B + "test_machine_whose_clock_was_set_forward_is_not_mistaken_for_having_rebooted"),
+    Bug("a-any-boot-proves", PROOF, "isinstance(answer, Answer) and is_itself(machine, answer, poll.snapshot.machines)", "isinstance(answer, Answer)",
         B + "test_machine_does_not_count_as_rebooted_if_a_different_host_answers_at_its_address"),
     # the Lease
 )  # fmt: skip

@@ -11,10 +11,11 @@ from guards.core.evidence import Answer, EtcdView, Member, Round, Unanswered
 from guards.core.lease_state import Action, LeaseState, RemediationRecord, State, with_act
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import Order, advise, note_answers
+from guards.core.remediation.advice import Order, advise
 from guards.core.remediation.invariants import Violated, assert_before_act
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
+from guards.core.remediation.silence import note_answers
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding

@@ -16,12 +16,12 @@ from guards.core.gate.conditions.data_safety import (
     stranded_workers,
     with_data,
 )
+from guards.core.gate.conditions.overrides import unless_last_copy
 from guards.core.gate.conditions.records import (
     is_guarded,
     open_replacements,
     other_replacements,
     pool_of,
-    unproven_successors,
 )
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import is_open
@@ -51,9 +51,8 @@ def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
         return
     count = len(living(poll.snapshot.machines_in(pool)))
     ways = [safe(f"set replicas of {pool} to {count} in git, submit, and scale down after the rollout")]
-    if not unproven_successors(poll, going):
-        together = "remove them together, which skips their checks and hooks and can lose their data"
-        ways.append(commands.overriding(poll, going[0], together))
+    together = "remove them together, which skips their checks and hooks and can lose their data"
+    ways += unless_last_copy(poll, going, commands.overriding(poll, going[0], together))
     limits = f"the soak time, checks or hooks allow {limit} at a time"
     text = f"Cluster API would remove {len(going)} machines in one write, and {limits}"
     yield Finding("scale-down", text, remedies=tuple(ways))

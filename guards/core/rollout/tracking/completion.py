@@ -127,35 +127,42 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
 
 
 def _all_pools(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
-    return {(pool.scope, pool.name): _pool(snapshot, pool) for pool in snapshot.pools}
+    return {(pool.scope, pool.name): _why_unfinished(snapshot, pool) for pool in snapshot.pools}
 
 
-def _pool(snapshot: Snapshot, pool: Pool) -> list[str]:
-    machines, old = snapshot.machines_in(pool), outdated(snapshot, pool)
-    well = seen_available(snapshot)
-    unsettled = [m for m in machines if not (m.uid in well and has_settled(m))]
-    deleting = [m for m in unsettled if m.deleting_since is not None]
-    down = [m for m in unsettled if m.deleting_since is None and not is_available(m)]
-    settling = [m for m in unsettled if is_available(m)]
-    reasons = []
-    if deleting:
-        reasons.append(_counted("deleting", _with_reasons(deleting)))
-    if down:
-        reasons.append(_counted("not Ready", _with_reasons(down)))
-    if settling:
-        seen, wait = few(m.name for m in settling), format_duration(pool.min_ready)
-        reasons.append(f"{len(settling)} Ready and not Available yet ({seen}; minReadySeconds {wait})")
+def _why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
+    """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
+    machines = snapshot.machines_in(pool)
+    available = seen_available(snapshot)
+    unsettled = [machine for machine in machines if not (machine.uid in available and has_settled(machine))]
+    reasons = _describe_unavailable(unsettled)
+    has_unavailable = bool(reasons)
+    if settling := [machine.name for machine in unsettled if is_available(machine)]:
+        min_ready = format_duration(pool.min_ready)
+        reasons.append(f"{len(settling)} Ready and not Available yet ({few(settling)}; minReadySeconds {min_ready})")
     if len(machines) != pool.replicas:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
-    if old:
-        reasons.append(_counted("outdated", [m.name for m in old]))
-    if not (deleting or down):  # otherwise those machines already explain the wait
+    if to_replace := outdated(snapshot, pool):
+        reasons.append(_counted("outdated", [machine.name for machine in to_replace]))
+    if not has_unavailable:  # otherwise those machines already explain the wait
         reasons += pool.held_up
-    if why := awaits_topology(snapshot, pool):
-        reasons.append(why)
+    if pending_change := awaits_topology(snapshot, pool):
+        reasons.append(pending_change)
     if pool.unknown:
         reasons.append(f"cannot determine whether it is up to date ({few(pool.unknown)})")
     return reasons or list(pool.unfinished)  # an old MachineSet is only reported if there is no other reason
+
+
+def _describe_unavailable(machines: list[Machine]) -> list[str]:
+    """Describe those of the machines that are deleting, and then those that are not Ready."""
+    deleting = [machine for machine in machines if machine.deleting_since is not None]
+    down = [machine for machine in machines if machine.deleting_since is None and not is_available(machine)]
+    descriptions = []
+    if deleting:
+        descriptions.append(_counted("deleting", _with_reasons(deleting)))
+    if down:
+        descriptions.append(_counted("not Ready", _with_reasons(down)))
+    return descriptions
 
 
 def blocker(snapshot: Snapshot, pool: Pool) -> str:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.explain.findings import manual_delete, manual_repairs
+from guards.core.explain.manual_repairs import manual_delete, manual_repairs
 from guards.core.explain.remedies import remedies
 from guards.shared.remedies import Risk
 from guards.shared.sentences import advised

@@ -8,7 +8,7 @@ import pytest
 from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
 from guards.core.lease_state import Action, RemediationRecord, State
 from guards.core.poll import Poll
-from guards.core.remediation.advice import proof_of
+from guards.core.remediation.proof import proof_of
 from guards.core.run_state import RunState, Streak
 from guards.simulator import faults
 from guards.simulator.records import RebootFault

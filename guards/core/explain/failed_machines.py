@@ -1,0 +1,115 @@
+"""Find the failed machines that no ordinary run replaces, and the remedies that keep or give up their data."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from guards.core.explain.manual_repairs import manual_delete, with_same_owner
+from guards.core.explain.other_runs import is_starting
+from guards.core.gate import commands
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.machines.damage import keeps_disks, recorded_last_copies
+from guards.core.gate.machines.health import is_down, never_had_a_node
+from guards.core.gate.machines.order import certainly_first, living
+from guards.core.gate.machines.removals import is_empty
+from guards.core.model import Machine, Pool, Ready
+from guards.core.poll import Poll, is_available
+from guards.core.wording import names
+from guards.parameters import Scope
+from guards.shared.remedies import Remedy, Risk, Step, new_run
+from guards.shared.resources import MACHINES
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """A machine that is down, that its pool needs, and that no ordinary run will replace."""
+
+    pool: Pool
+    machine: Machine
+
+
+def failures_in(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator[Failure]:
+    """Yield the pool's failed machines.
+
+    `is_outage` means that the budget is exceeded, several machines with data are down, or a repair run is offered.
+    """
+    down = _needed_and_down(poll, pool)
+    # Neither of two members gets a permit while the other is down, even if that is only for maintenance.
+    held_by_quorum = pool.scope is Scope.CONTROL_PLANE and len(down) > 1
+    for machine in down:
+        if machine.maintenance_marks:
+            continue
+        may_have_last_copy = machine in recorded_last_copies(poll) or (is_outage and not is_empty(poll, machine))
+        if held_by_quorum or not machine.outdated or may_have_last_copy:
+            yield Failure(pool, machine)
+
+
+def _needed_and_down(poll: Poll, pool: Pool) -> list[Machine]:
+    machines = living(poll.snapshot.machines_in(pool))
+    hosted = [machine for machine in machines if not never_had_a_node(machine)]
+    if len(hosted) >= pool.replicas:  # the pool is complete without the others
+        machines = hosted
+    down = [machine for machine in machines if not machine.leaving and is_down(machine, poll)]
+    return [machine for machine in down if not is_starting(poll, machine)]
+
+
+def keeping_its_data(poll: Poll, failure: Failure) -> Iterator[Remedy]:
+    """Yield the remedies that remove the cause of the failure. `poll` is that of the run to start afterwards."""
+    pool, machine = failure.pool, failure.machine
+    submit = commands.submit_for(poll, pool, acknowledge=True)
+    yield commands.repairing(poll, machine)
+
+    if not machine.awaits_bootstrap_data:  # otherwise a host is not what it waits for
+        is_hostless_worker = never_had_a_node(machine)
+        if is_hostless_worker or not (machine.node or machine.has_host):
+            yield new_run(submit, Step(f"{machine.name} waits for a host, so add one"))
+        if is_hostless_worker and len(living(poll.snapshot.machines_in(pool))) <= pool.replicas:
+            loss = Risk.DATA if keeps_disks(poll) else Risk.NOTHING
+            yield new_run(submit, *_scaling_away(poll, pool, machine), loss=loss)
+    if not machine.outdated and _may_have_a_bad_spec(poll, pool, machine):
+        revert = f"revert or correct the last change to {pool} without lowering its replicas"
+        yield new_run(submit, Step(f"if the spec is at fault, {revert}"))
+
+
+def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Return False for a machine that has served with the same spec as an available one, as after a revert."""
+    if is_empty(poll, machine) or not machine.node:
+        return True
+    if any(record.successor == machine.name for record in open_replacements(poll)):
+        return True
+    return not any(is_available(peer) and not peer.outdated for peer in poll.snapshot.machines_in(pool))
+
+
+def _scaling_away(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
+    """Return the steps that scale the pool down by one without taking a worker with data."""
+    condition = f"if the host of {hostless.name} is lost"
+    scale = f"set replicas of {pool} to {max(0, pool.replicas - 1)} in git"
+    at_risk = _may_go_instead(poll, pool, hostless)
+    if not at_risk:
+        return [Step(f"{condition}, {scale}")]
+
+    text = f"{condition}, mark it, or a scale-down may take a worker with data ({names(at_risk)})"
+    marks = [Step(text, commands.mark(poll, hostless.name))]
+    for worker in at_risk:
+        if worker.goes_first:
+            marks.append(Step(text, commands.unmark(poll, worker.name)))
+    return [*marks, Step(scale)]
+
+
+def _may_go_instead(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
+    """Return the workers with data that a scale-down by one may take without a permit."""
+    peers = with_same_owner(poll, pool, hostless)
+    if len(peers) < pool.replicas:
+        return []  # only a MachineSet that has all the pool's replicas scales down without a permit
+    hosted = [peer for peer in peers if not never_had_a_node(peer)]
+    return [peer for peer in hosted if not certainly_first(poll.snapshot, pool, [hostless, peer], {hostless.uid})]
+
+
+def wiping(poll: Poll, failure: Failure) -> Iterator[Remedy]:
+    """Yield how to replace a machine whose Node has failed. The gate does not hold a manual delete."""
+    pool, machine = failure.pool, failure.machine
+    when = f"if {machine.name} is beyond repair and its data exists elsewhere"
+    if pool.scope is Scope.CONTROL_PLANE:
+        yield manual_delete(poll, machine, when)
+    elif machine.node and machine.node_ready is not Ready.TRUE:
+        delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
+        yield Remedy(f"{when}, delete it, which skips all checks", delete, Risk.DATA)

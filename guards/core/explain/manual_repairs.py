@@ -1,0 +1,173 @@
+"""What an operator must do by hand about an unavailable machine: mark it, delete it, or override the gate for it."""
+
+from collections.abc import Iterator
+
+from guards.core.explain.unused import passed_over
+from guards.core.gate import commands
+from guards.core.gate.conditions.checks import check_wait, checks_of, is_failing
+from guards.core.gate.conditions.maintenance import in_the_way
+from guards.core.gate.conditions.repairs import blocking_request
+from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.order import certainly_first, is_skipped, living
+from guards.core.gate.machines.removals import Loss, loss_of
+from guards.core.gate.plan import Turn, plan
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, is_available
+from guards.core.verdict import Finding
+from guards.core.wording import few
+from guards.parameters import Scope
+from guards.shared.remedies import Remedy, Risk, Step, safe, several
+from guards.shared.resources import MACHINES
+
+
+def repairs(poll: Poll) -> Iterator[Finding]:
+    """Yield manual repair instructions for broken machines that no controller removes by itself."""
+    for finding in manual_repairs(poll):
+        # A repair run's own holds ask for the marks that it needs, and another mark could get it refused.
+        if poll.parameters.repair and finding.rule == "delete-machine":
+            continue
+        yield finding
+    for machine in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
+        if machine.leaving:
+            yield _to_delete(poll, machine, "is leaving etcd and is not deleted yet", f"if {machine.name} stays")
+
+
+def manual_repairs(poll: Poll) -> Iterator[Finding]:
+    """Yield instructions for the unavailable machines that stay until an operator marks or deletes them."""
+    for turn in plan(poll):
+        yield from _repairs_in(poll, turn)
+    for machine in passed_over(poll):
+        when = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
+        yield _to_delete(poll, machine, "may go, but the provider has not removed it", when)
+
+
+def _repairs_in(poll: Poll, turn: Turn) -> Iterator[Finding]:
+    pool = turn.pool
+    going: set[str] = set()
+    for removal in turn.removals:
+        if removal.free:
+            going.update(machine.uid for machine in removal.machines)
+
+    machines = living(poll.snapshot.machines_in(pool))
+    for machine in machines:
+        if not machine.outdated and len(machines) <= pool.replicas:
+            continue  # the controller has no reason to remove it, even with a mark
+        if not _needs_help(poll, pool, machine):
+            continue
+        if _stops_the_provider(pool, machine):
+            cause = "is down and etcd is not healthy" if machine.node else "has not joined"
+            when = f"if {machine.name} does not recover"
+            yield _to_delete(poll, machine, f"{cause}, so the provider removes no machine", when)
+        elif machine.uid not in going and not _goes_before_healthy_peers(poll, pool, machine):
+            yield _to_mark(poll, pool, machine)
+
+
+def _needs_help(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Return whether the machine has failed or never joined, and nobody is dealing with it."""
+    if machine.maintenance_marks:
+        return False
+    never_joined = pool.scope is Scope.CONTROL_PLANE and not machine.node and is_down(machine, poll)
+    if not never_joined and loss_of(poll, machine) is Loss.HEALTHY:
+        return False  # it is healthy, or may only be rebooting
+    if machine.leaving:
+        return False
+    if is_skipped(pool, machine):
+        return False  # an in-place update passes it over even with a mark
+    return machine.name not in pool.remediating
+
+
+def _stops_the_provider(pool: Pool, machine: Machine) -> bool:
+    """Return whether this failed machine keeps the control-plane provider from removing any machine."""
+    if pool.scope is not Scope.CONTROL_PLANE:
+        return False
+    if pool.expendable is not None:
+        return False  # this provider knows the health of each member, and disregards the one that it removes
+    return not machine.node or not pool.etcd_healthy
+
+
+def _goes_before_healthy_peers(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Return whether the machine has a MachineSet that removes it before any healthy machine."""
+    if not machine.machine_set:
+        return False
+    healthy = [peer for peer in with_same_owner(poll, pool, machine) if loss_of(poll, peer) is Loss.HEALTHY]
+    return bool(certainly_first(poll.snapshot, pool, [machine, *healthy], {machine.uid}))
+
+
+def with_same_owner(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
+    """Return the machines among which this one's MachineSet or control plane picks the next to remove."""
+    return [peer for peer in living(poll.snapshot.machines_in(pool)) if peer.machine_set == machine.machine_set]
+
+
+def _to_mark(poll: Poll, pool: Pool, machine: Machine) -> Finding:
+    steps = []
+    for peer in with_same_owner(poll, pool, machine):
+        if peer.goes_first and is_available(peer):
+            steps.append(commands.unmark(poll, peer.name))
+    if not machine.goes_first or not steps:  # the remedy needs at least one command
+        steps.append(commands.mark(poll, machine.name))
+    mark = several(f"if {machine.name} does not recover, make it go first", steps)
+    text = "is unavailable, but the controller may remove a healthy machine first"
+    return Finding("delete-machine", text, f"Machine {machine.name}", remedies=(mark,))
+
+
+def _to_delete(poll: Poll, machine: Machine, cause: str, when: str) -> Finding:
+    return Finding("manual-delete", cause, f"Machine {machine.name}", remedies=(manual_delete(poll, machine, when),))
+
+
+def _last_copy_note(poll: Poll) -> str:
+    """Return a warning to append if a check of the control plane fails. Empty otherwise."""
+    reasons = []
+    for check in checks_of(poll, [Scope.CONTROL_PLANE]):
+        wait = check_wait(poll, check, None, "")
+        if wait and is_failing(wait):
+            reasons.append(wait.reason)
+    return f" (its disks may hold the last copy, because {few(reasons)})" if reasons else ""
+
+
+def manual_delete(poll: Poll, machine: Machine, when: str) -> Remedy:
+    """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks."""
+    peers = [peer for peer in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
+    # talosctl cannot reach the other peers, but `etcd members` lists them too.
+    joined = [peer for peer in peers if peer.addresses or peer.node]
+    if not joined:
+        reason = f"{machine.name} is the only control-plane machine"
+        if peers:
+            reason += " that has joined"
+        return safe(f"{reason}, so do not delete it: etcd's data would go with it")
+    etcd = commands.talosctl(joined, "etcd")
+    checks = (
+        Step(f"{when}, check that all other members are healthy and have one leader", f"{etcd} status"),
+        Step("check that they are a majority of the members", f"{etcd} members"),
+    )
+    text = f"delete {machine.name} only if both are true, which skips all checks"
+    return Remedy(text, commands.kubectl(poll, f"delete {MACHINES} {machine.name}"), Risk.QUORUM, checks)
+
+
+def ways_out(poll: Poll) -> Iterator[Finding]:
+    """Yield the override commands with which an operator can replace an unavailable machine without a run.
+
+    They are the last resort if no run, not even a repair run, would permit its removal.
+    """
+    for turn in plan(poll):
+        machine = _first_to_override(poll, turn)
+        if machine is None:
+            continue
+        if turn.hold and turn.hold.rule in ("quorum", "override", "unknown"):
+            continue  # an override would endanger etcd, exists already, or would rest on an unknown state
+        text = f"replace {machine.name} without a run, which skips its checks and hooks and can lose its data"
+        override = commands.overriding(poll, machine, text)
+        yield Finding("override", "is unavailable", f"Machine {machine.name}", remedies=(override,))
+
+
+def _first_to_override(poll: Poll, turn: Turn) -> Machine | None:
+    """Return the first unavailable machine that the controller would remove if the gate let it."""
+    for removal in turn.removals:
+        if not removal.only_unavailable:
+            continue
+        if blocking_request(poll, turn.pool, removal):
+            continue  # the controller does not request this removal while those machines are down
+        if in_the_way(poll, turn.pool, removal):
+            continue  # a machine is under maintenance
+        if removal.machines:
+            return removal.machines[0]
+    return None

@@ -1,0 +1,103 @@
+"""A possible repair run, and the cluster as that run would find it after the operator's steps."""
+
+from dataclasses import dataclass, replace
+
+from guards.core.explain.other_runs import is_starting
+from guards.core.gate.conditions.repairs import why_named
+from guards.core.gate.machines.health import never_had_a_node
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import is_empty
+from guards.core.model import Machine, MachineSet, Pool, Snapshot
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """A repair run that is aimed at some machines of one pool, and what the operator does before it."""
+
+    pool: Pool
+    targets: tuple[Machine, ...] = ()
+    scales_by: int = 0
+    """The change of `replicas`. A scale-down is undone if Cluster API would remove several machines in one write."""
+    outdates: bool = False
+    """Whether a commit first makes every machine outdated, since one that is up to date and down blocks the others."""
+    closes: tuple[Replacement, ...] = ()
+    """The replacements whose failed successors would have to go first, while Cluster API asks for an older machine."""
+    marks: bool = False
+    """Whether the targets, and no other machines of the pool, first get the `delete-machine` annotation."""
+
+    @property
+    def scales_down(self) -> bool:
+        return self.scales_by < 0
+
+    @property
+    def target_names(self) -> set[str]:
+        return {target.name for target in self.targets}
+
+
+def prepared(poll: Poll, attempt: Attempt) -> tuple[Poll, Pool]:
+    """Return the poll and the pool as they would be after the attempt's steps."""
+    pool = _prepared_pool(attempt)
+    pools = tuple(pool if other.uid == pool.uid else other for other in poll.snapshot.pools)
+    snapshot = replace(poll.snapshot, pools=pools, machines=_prepared_machines(poll.snapshot, attempt))
+    poll = replace(poll, snapshot=snapshot)
+
+    # The records show which machines have missed a wipe, so the names are chosen before any record is closed.
+    named = tuple(target.name for target in attempt.targets if why_named(poll, target))
+    parameters = poll.parameters.model_copy(update={"repair_machines": named})
+    return replace(poll, snapshot=_without_records(snapshot, attempt.closes), parameters=parameters), pool
+
+
+def _prepared_pool(attempt: Attempt) -> Pool:
+    pool = replace(attempt.pool, replicas=attempt.pool.replicas + attempt.scales_by)
+    if attempt.marks:
+        target_names = attempt.target_names
+        targets_first = sorted(pool.removal_order, key=lambda name: name not in target_names)
+        pool = replace(pool, removal_order=tuple(targets_first))
+    if attempt.outdates:
+        old_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
+        new_set = MachineSet("new", "new", generation=1, replicas=0, outdated=False)
+        pool = replace(pool, sets=(*old_sets, new_set))
+    return pool
+
+
+def _prepared_machines(snapshot: Snapshot, attempt: Attempt) -> tuple[Machine, ...]:
+    target_names = attempt.target_names
+    in_the_pool = {}
+    for machine in snapshot.machines_in(attempt.pool):
+        if attempt.marks:
+            machine = replace(machine, goes_first=machine.name in target_names)
+        if attempt.outdates:
+            machine = replace(machine, outdated=("a new template",))
+        in_the_pool[machine.uid] = machine
+    return tuple(in_the_pool.get(machine.uid, machine) for machine in snapshot.machines)
+
+
+def _without_records(snapshot: Snapshot, closed: tuple[Replacement, ...]) -> Snapshot:
+    gate = snapshot.gate
+    if not closed or gate is None:
+        return snapshot
+    closed_names = {record.name for record in closed}
+    still_open = tuple(record for record in gate.records.replacements if record.name not in closed_names)
+    return replace(snapshot, gate=replace(gate, records=replace(gate.records, replacements=still_open)))
+
+
+def surplus_of(poll: Poll, pool: Pool) -> int:
+    """Return how many more machines the pool has than replicas. Negative if it has fewer."""
+    return len(living(poll.snapshot.machines_in(pool))) - pool.replicas
+
+
+def is_reusable(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine holds no data, and has a host that a new machine can take."""
+    return is_empty(poll, machine) and machine.has_host
+
+
+def lacking_a_host(poll: Poll, pool: Pool) -> list[Machine]:
+    """Return the machines that wait for a host, less those that an earlier scale-down accounts for."""
+    waiting = []
+    for machine in living(poll.snapshot.machines_in(pool)):
+        if never_had_a_node(machine) and not machine.awaits_bootstrap_data and not is_starting(poll, machine):
+            waiting.append(machine)
+    scaled_away = max(surplus_of(poll, pool), 0)
+    return waiting[scaled_away:]

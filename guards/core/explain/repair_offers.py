@@ -1,0 +1,125 @@
+"""Describe a repair run as a remedy: what must be true, the steps before the run, and what it can lose."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from guards.core.explain.other_runs import frees_the_next_machine
+from guards.core.explain.repair_attempts import Attempt, is_reusable, lacking_a_host, prepared, surplus_of
+from guards.core.gate import commands
+from guards.core.gate.conditions.checks import checks_of
+from guards.core.gate.machines.accounting import holds_scale_down
+from guards.core.gate.machines.damage import down_with_data
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import is_empty
+from guards.core.gate.machines.roster import key_of
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.core.wording import names
+from guards.shared.remedies import Remedy, Risk, Step, new_run
+
+
+def offer(poll: Poll, attempt: Attempt) -> Remedy:
+    """Return the remedy that carries out the attempt."""
+    run, scaled_pool = prepared(poll, attempt)
+    named = run.parameters.repair_machines
+    goal = _goal(poll, attempt, named, shrinks=surplus_of(poll, scaled_pool) > 0)
+    submit = Step(f"start a repair run to {goal}", commands.submit_named(run))
+    first_instruction, *later_instructions = [*_preparations(poll, attempt, named), [submit]]
+
+    condition = _condition(poll, attempt, named)
+    steps = [replace(step, text=condition + step.text) for step in first_instruction]
+    for instruction in later_instructions:
+        steps += instruction
+    *before, last = steps
+    return new_run(last.command, *before, text=last.text, loss=_risk(poll, attempt, named))
+
+
+def _preparations(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Iterator[list[Step]]:
+    """Yield the instructions that precede the run. The steps of one instruction share their text."""
+    pool = attempt.pool
+    if attempt.marks:
+        yield [Step(f"make {names(attempt.targets)} go first", command) for command in _marks(poll, attempt)]
+    if attempt.outdates:
+        commit = f"change the template of {pool} in git, or set its rollout.after"
+        yield [Step(f"{commit}, so that all its machines are outdated")]
+    if attempt.scales_by:
+        replicas = pool.replicas + attempt.scales_by
+        yield [Step(f"set replicas of {pool} to {replicas} in git{_scaling_note(poll, attempt, named)}")]
+    for record in attempt.closes:
+        yield [Step(commands.how_to_close(record), commands.close(poll, record))]
+
+
+def _marks(poll: Poll, attempt: Attempt) -> Iterator[str]:
+    """Yield the commands after which exactly the targets have the `delete-machine` annotation."""
+    for machine in living(poll.snapshot.machines_in(attempt.pool)):
+        is_target = machine in attempt.targets
+        if is_target and not machine.goes_first:
+            yield commands.mark(poll, machine.name)
+        elif machine.goes_first and not is_target:
+            yield commands.unmark(poll, machine.name)
+
+
+def _scaling_note(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
+    """Return the reason for the change of replicas, or a warning about it, as the end of a sentence."""
+    if not attempt.scales_down:
+        return " for now, so that Cluster API removes only one machine"
+    also_down = [machine for machine in down_with_data(poll) if machine not in attempt.targets]
+    if named and also_down and not holds_scale_down(poll.snapshot, attempt.pool):
+        return f", which may need no permit, and then only your checks protect a last copy on {names(also_down)}"
+    if is_reusable(poll, attempt.targets[0]):
+        return f", so that Cluster API removes a machine, and back to {attempt.pool.replicas} after the repair"
+    return ""
+
+
+def _goal(poll: Poll, attempt: Attempt, named: Sequence[str], *, shrinks: bool) -> str:
+    """Return what the run does to the targets. `shrinks` means that a removed machine gets no successor."""
+    targets = attempt.targets
+    if not shrinks:
+        goal = f"replace {names(targets)}"
+    elif len(targets) > 1:
+        goal = f"remove one of {names(targets)}"
+    else:
+        goal = f"remove {names(targets)}"
+
+    if not named and is_empty(poll, targets[0]):
+        return f"{goal}, which never held data"
+    if not shrinks and any(target.kubelet_silent for target in targets):  # the host itself may be dead
+        hosts = "their hosts" if len(targets) > 1 else "its host"
+        return f"{goal}, which needs {hosts} to work"
+    return goal
+
+
+def _condition(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
+    """Return what the operator must know to be true, as the start of a sentence."""
+    target = attempt.targets[0]
+    conditions = []
+    lost = _whose_host_is_given_up(poll, attempt, named)
+    if lost:
+        conditions.append(f"the host of {lost.name} is lost")
+    if named and lost is target:
+        conditions.append("its data exists elsewhere")
+    elif named:
+        conditions.append(f"the data of {', '.join(named)} exists elsewhere")
+    if checks_of(poll, [key_of(attempt.pool)]) and not is_empty(poll, target):
+        conditions.append("the checks pass")
+    return f"if {' and '.join(conditions)}, " if conditions else ""
+
+
+def _whose_host_is_given_up(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Machine | None:
+    """Return the machine whose host the pool does without from now on. None if the pool keeps its size."""
+    target = attempt.targets[0]
+    if not attempt.scales_down or is_reusable(poll, target):
+        return None
+    if named and (hostless := lacking_a_host(poll, attempt.pool)):
+        return hostless[0]  # it can take the host that the target frees
+    return target
+
+
+def _risk(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Risk:
+    if named:  # a machine must be named only if it may have the last copy
+        return Risk.DATA
+    if any(frees_the_next_machine(poll, record) for record in attempt.closes):
+        return Risk.DATA
+    if attempt.closes:
+        return Risk.SAFEGUARDS
+    return Risk.NOTHING

@@ -1,0 +1,51 @@
+"""Track since when each suspect machine has been unreachable, counting only silence that is the machine's own."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from guards.core.evidence import Answer, Round
+from guards.core.model import Machine
+from guards.core.remediation.ladder import is_unreachable
+from guards.core.run_state import RunState
+
+UNASKED = timedelta(minutes=5)
+"""The longest allowed gap between two Talos queries of the machines.
+
+After a longer gap, the time for which a machine has been unreachable starts again from zero.
+"""
+
+
+def note_answers(memory: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
+    """Return the run state, updated with the time since which each `watched` machine has been unreachable.
+
+    `answers` holds the latest Talos responses.
+    """
+    earlier = memory.silent_since
+    if memory.asked_at is not None and now - memory.asked_at > UNASKED:
+        earlier = {}  # the machines may have been reachable in between
+    silent_since = {}
+    for machine in watched:
+        if _is_silent(machine, answers):
+            silent_since[machine.uid] = earlier.get(machine.uid, now)
+    return replace(memory, silent_since=silent_since, asked_at=now)
+
+
+def _is_silent(machine: Machine, answers: Round) -> bool:
+    """Return whether both the machine's kubelet and its Talos API are unresponsive, while most other machines respond.
+
+    If the kubelet still reports, only the route from this pod to the Talos API is broken.
+    """
+    return (
+        machine.kubelet_silent
+        and is_unreachable(answers.machines.get(machine.uid))
+        and _others_answer(machine, answers)
+    )
+
+
+def _others_answer(machine: Machine, answers: Round) -> bool:
+    """Return whether most of the other machines responded to their Talos API queries. False if none was queried.
+
+    If they are silent too, the fault may be in this pod's network and not in `machine`.
+    """
+    others = [answer for uid, answer in answers.machines.items() if uid != machine.uid]
+    return 2 * sum(isinstance(answer, Answer) for answer in others) > len(others)
