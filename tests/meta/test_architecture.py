@@ -66,6 +66,7 @@ def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_inst
     assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
 
 
+@pytest.mark.thorough
 def test_paths_in_architecture_page_exist() -> None:
     """Every path in docs/design/architecture.md that has a folder exists."""
     page = (ROOT / "docs/design/architecture.md").read_text()

@@ -9,6 +9,8 @@ import pytest
 from ci.manual.dialect import FORGE, anchors
 from tests.meta.docs.test_docs import MANUAL, ROOT, STUBS
 
+pytestmark = pytest.mark.thorough
+
 SOURCES = ("guards/**/*.py", "workflows/**/*.py", "examples/**/*.py", "overlay/**/*.yaml", "*.json", "*.y*ml")
 RELEASED = {
     "86dd1b7": "install notify storage",

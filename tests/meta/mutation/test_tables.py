@@ -6,6 +6,8 @@ import pytest
 
 from tests.meta.mutation.tables import ROOT, modules
 
+pytestmark = pytest.mark.thorough
+
 
 def test_every_module_and_test_path_in_the_mutation_testing_config_exists() -> None:
     missing = [path for one in modules() for path in (one.path, *one.tests) if not (ROOT / path).exists()]

@@ -2,8 +2,12 @@
 
 import re
 
+import pytest
+
 from tests.meta.mutation.tables import modules
 from tests.meta.seeded.test_seeded_bugs import BUGS, ROOT
+
+pytestmark = pytest.mark.deep  # like the bugs themselves, so that renaming a variable fails no other run
 
 
 def test_seeded_bug_names_are_unique() -> None:

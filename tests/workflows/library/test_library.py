@@ -34,6 +34,7 @@ def test_no_submodule_of_workflows_has_the_same_name_as_a_public_function_or_cla
     assert [name for name in workflows.__all__ if (ROOT / f"workflows/{name}.py").exists()] == []
 
 
+@pytest.mark.thorough
 def test_type_checkers_resolve_each_public_name_to_the_object_that_is_imported_lazily_at_runtime() -> None:
     """A type checker must resolve each public name to the same object as the lazy import."""
     tree = ast.parse((ROOT / "workflows/__init__.py").read_text())

@@ -150,6 +150,7 @@ def test_changing_one_value_changes_one_line(change: Any, everything: Any, tmp_p
     assert [line[0] for line in changed if re.match("[-+] ", line)] == ["-", "+"]
 
 
+@pytest.mark.thorough
 def test_functions_that_the_source_of_the_template_names_exist() -> None:
     named = re.findall(r"# .*: (guards\.[\w.]+)$", Path(template.__file__).read_text(), re.MULTILINE)
     assert {"guards.steps.run_preflight", "guards.steps.run_report"} <= set(named)

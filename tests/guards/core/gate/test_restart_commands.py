@@ -51,6 +51,7 @@ def test_hold_that_needs_a_new_run_keeps_the_scope():
     check("w", {"scope": "workers", "memory": {"restored": "Machines"}}, ("new-run", f"{SUBMIT} --scope workers"))
 
 
+@pytest.mark.thorough
 def test_no_decision_builds_its_own_submit_command():
     own = Path(commands.__file__)
     files = [each for each in own.parents[1].rglob("*.py") if re.search(r"""["']submit["']""", each.read_text())]
