@@ -179,7 +179,7 @@ class Management:
         return {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": version} for version in versions]}
 
 
-def _handler(management: Management) -> type[BaseHTTPRequestHandler]:
+def _handler(management: Management) -> type[BaseHTTPRequestHandler]:  # noqa: C901 - ruff adds up the methods
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         wbufsize = -1  # head and body in one packet

@@ -48,7 +48,7 @@ def milestone(**changes: Any) -> dict[str, Any]:
     return memory(milestones={"uid-w-1": {**MEMORY["milestones"]["uid-w-1"], **changes}})
 
 
-def wrong() -> dict[str, tuple[str, Any]]:
+def wrong() -> dict[str, tuple[str, Any]]:  # noqa: C901 - a table, with one loop for each field
     """Return (annotation, invalid content) pairs, keyed by a description of the defect."""
     found: dict[str, tuple[str, Any]] = {}
     for number, time in enumerate(NO_TIMES):
