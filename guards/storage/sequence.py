@@ -153,7 +153,9 @@ class Sequence:
         try:
             self._release(record, self.monotonic() + LAST_RELEASE)
         except Refused as failure:
-            return Refused(f"{refusal}; undoing the preparation failed too: {failure}")
+            # The failure's advice stays in the text, because it is no alternative to the refusal's remedies.
+            cause = f"{refusal.cause}; undoing the preparation failed too: {failure}"
+            return Refused(cause, command=refusal.command, remedies=refusal.remedies)
         return refusal
 
     def _apply(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:

@@ -104,7 +104,7 @@ def _recreation(state: State, lost: list[Replica]) -> list[Remedy]:
     """Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go."""
     for replica in lost:
         volume = state.volumes.get(replica.volume)
-        if not replica.used or volume is None or volume.deleting:
+        if volume is None or not state.without_copy([replica]):
             continue
         if volume.replicas == 1 and volume.claim:
             condition = f"if {volume.claim} is of a database with a Ready primary elsewhere"

@@ -45,7 +45,7 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
             channels = _receive(stream, deadline, subject)
     except websocket.WebSocketBadStatusException as error:
         if error.status_code in (401, 403):
-            raise Forbidden(f"{subject}: HTTP {error.status_code}. Next: run capi-rollout connect") from error
+            raise Forbidden(f"{subject}: HTTP {error.status_code}") from error
         raise Unreachable(f"{subject}: HTTP {error.status_code}") from error
     except (TimeoutError, websocket.WebSocketTimeoutException) as error:
         raise Unreachable(f"{subject}: no result within {seconds:.0f}s") from error

@@ -418,3 +418,15 @@ def test_capacity_of_a_retried_successor_is_not_awaited():
     world.nodes = {"host": node("new")}
     world.after(machine="w-4", node="bad", successor="w-5", prepared=receipt)
     assert sorted(world.discarded) == ["c"]
+
+
+def test_refusal_keeps_its_remedies_if_the_preparation_cannot_be_undone():
+    def release(call, record):
+        raise Refused("the flag stays", command="unset-it")
+
+    world = World(errors=[Refused("no copy is left", final=True, remedies=[safe("restore it", "restore-it")])]).before()
+    world.release = release
+    with pytest.raises(Refused, match=r"no copy is left.*the flag stays.*unset-it") as raised:
+        world.after()
+    assert raised.value.remedies == (safe("restore it", "restore-it"),)
+    assert str(raised.value).count("restore-it") == 1

@@ -378,3 +378,12 @@ def test_block_disk_behind_an_unreachable_service_is_not_wiped(world: World) -> 
     world.nodes["w1"]["status"]["diskStatus"]["fast"]["conditions"] = ready("NoDiskInfo", "disk service client is nil")
     assert "neither back nor reported as wiped" in world.refusal(record)
     assert world.writes == []
+
+
+def test_instance_whose_data_survives_is_not_offered_for_destruction():
+    world = World()
+    world.volume("pg-1", "w1", "w2", numberOfReplicas=1)  # as while its replica moves to another Node
+    world.volume("pg-2", "w1")
+    message = world.refusal(world.replace())
+    assert "app/pg-1" not in message
+    assert "if app/pg-2 is of a database" in message

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
-from websocket import ABNF
+from websocket import ABNF, WebSocketBadStatusException
 
 from ci.cluster.settings import HERE
 from guards.kube.api.endpoint import Endpoint
@@ -16,6 +16,7 @@ from guards.storage.rook.pod_exec import Container, Finished, execute
 from guards.storage.rook.toolbox import BOUNDED, Toolbox
 from guards.storage.steps import Refused
 from tests.guards.storage.rook.kubelet import Answer, frame, kubelet, process
+from tests.guards.storage.test_sequence import World
 
 
 def toolbox(answer: Callable[[Sequence[str]], Finished], monotonic: Callable[[], float] = lambda: 0) -> Toolbox:
@@ -96,3 +97,16 @@ def test_exec_returns_long_output_and_the_exit_code_without_the_environments_pro
 def test_exec_without_a_trusted_exit_code_is_an_error(pki: Path, answer: Answer, options: dict, cause: str) -> None:
     with pytest.raises(Unreachable, match=cause):
         run(pki, answer, "true", **options)
+
+
+@pytest.mark.parametrize("status", [401, 403])
+def test_denied_exec_advises_connect_once(status, monkeypatch):
+    def deny(*_):
+        raise WebSocketBadStatusException("denied", status)
+
+    monkeypatch.setattr("guards.storage.rook.pod_exec._open", deny)
+    world = World()
+    world.record = lambda _: execute(None, Container("rook-ceph", "tools", "ceph"), ["date"], 1)
+    with pytest.raises(Refused, match=f"HTTP {status}") as raised:
+        world.before()
+    assert str(raised.value).count("capi-rollout connect") == 1
