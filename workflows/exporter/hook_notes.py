@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from textwrap import shorten
 
 from guards.shared.hooks import VALUES, Phase
+from workflows.exporter.hook_account_notes import account_warnings
 from workflows.manifests import step_image
 from workflows.manifests.hook_imports import DEFINE, OWN_IMAGE, Need, imports_of, program_of, undefined_names
 from workflows.manifests.hook_source import returned
@@ -35,6 +36,7 @@ def notes(site: Site, templates: dict[str, Manifest]) -> Iterator[str]:
             found = [*_modules(site, hook, template), *_programs(site, template), *_empty(site, phase, hook, function)]
             found += (f"it uses {name}, which is not defined. Next: {DEFINE}" for name in undefined_names(template))
             found += tag_warnings(hook, template)
+            found += account_warnings(site, hook, template)
             if phase is Phase.AFTER_MACHINE and "prepared" in _used_values(hook, function):
                 found += _unprepared(site, hook, templates)
             if function:

@@ -230,3 +230,38 @@ def test_tag_that_names_no_input_of_the_hook_is_rejected(hook: Any, source: str,
 def test_export_warns_only_about_tags_that_may_surprise(hook: Any, source: str, warning: str, tmp_path: Path) -> None:
     printed = said(tmp_path, source, {BEFORE: [hook]})
     assert warning in printed if warning else printed == ""
+
+
+CONNECTS = "import guards\nguards.Cluster.connect('lab')"
+AS_GUARDS = {"serviceAccountName": "capi-rollout-guards"}
+READS_NODES = {"workloadRules": [{"apiGroups": [""], "resources": ["nodes"], "verbs": ["get"]}]}
+
+
+@pytest.mark.parametrize(
+    ("body", "keys", "warning"),
+    [
+        (CONNECTS, {}, "may not read Machines"),
+        ("import guards as g\ng.Cluster.connect('lab')", {}, "may not read Machines"),
+        ("from guards import Cluster\nCluster.connect('lab')", {}, "may not read Machines"),
+        ("from guards import Cluster as C\nC.connect('lab')", {}, "may not read Machines"),
+        (CONNECTS, AS_GUARDS, "capi-rollout-guards, which is not exported"),
+        (CONNECTS, {"serviceAccountName": "mine"} | READS_NODES, "KUBECONFIG at the workload cluster"),
+    ],
+)
+def test_guards_that_cannot_read_the_cluster_get_a_warning(body, keys, warning, tmp_path):
+    assert warning in said(tmp_path, code(body), {AFTER: [MINE | keys]})
+
+
+@pytest.mark.parametrize(
+    ("source", "keys"),
+    [
+        (code(CONNECTS), AS_GUARDS),
+        (code(CONNECTS), {"serviceAccountName": "mine"}),
+        (code(CONNECTS, "env={'KUBECONFIG': '/mounted'}"), {}),
+        (code("import guards\nguards.Cluster.connect('lab', kubeconfig='/mounted')"), {}),
+        (code("import guards, sqlite3\nsqlite3.connect('a')\nguards.Cluster.from_objects([])"), {}),
+    ],
+)
+def test_guards_that_have_or_need_no_access_get_no_warning(source, keys, tmp_path):
+    site = Site.load(written(tmp_path, {AFTER: [MINE | keys]}, source, serviceAccounts=["guards"]))
+    assert list(notes(site, by_name(site))) == []
