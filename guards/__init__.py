@@ -31,17 +31,21 @@ __all__ = [
     "Machine",
     "Remedy",
     "Result",
+    "RunParameters",
+    "Unchecked",
     "preflight",
     "wait_until_settled",
     "within_budget",
 ]
 _PLACES = {
+    "guards.library.arguments": ("RunParameters", "Unchecked"),
     "guards.library.cluster": ("Cluster", "Machine"),
     "guards.library.functions": ("preflight", "wait_until_settled", "within_budget"),
     "guards.library.results": ("Finding", "GuardError", "Remedy", "Result"),
 }
 
 if TYPE_CHECKING:
+    from guards.library.arguments import RunParameters, Unchecked
     from guards.library.cluster import Cluster, Machine
     from guards.library.functions import preflight, wait_until_settled, within_budget
     from guards.library.results import Finding, GuardError, Remedy, Result

@@ -23,6 +23,11 @@ def describe(item: Object) -> str:
     return f"{item.get('kind', '?')} {metadata.get('namespace', '?')}/{metadata.get('name', '?')}"
 
 
+def malformed(item: Object, problem: str, path: tuple[str, ...]) -> Malformed:
+    """Return the error for a field of an object, or of a part of one. `problem` begins with the path."""
+    return Malformed(describe(item), problem, path, item)
+
+
 def at(item: Object, *path: str) -> Any:
     """Return the value at the path, or None if a part of it is absent or null.
 
@@ -33,9 +38,7 @@ def at(item: Object, *path: str) -> Any:
         if value is None:
             return None
         if not isinstance(value, dict):
-            raise Malformed(
-                describe(item), f"{'.'.join(path[:i])} is {type(value).__name__}, expected an object", path[:i]
-            )
+            raise malformed(item, f"{'.'.join(path[:i])} is {type(value).__name__}, expected an object", path[:i])
         value = value.get(key)
     return value
 
@@ -43,7 +46,7 @@ def at(item: Object, *path: str) -> Any:
 def _typed(item: Object, path: tuple[str, ...], kind: type, name: str) -> Any:
     value = at(item, *path)
     if value is not None and (not isinstance(value, kind) or (kind is int and isinstance(value, bool))):
-        raise Malformed(describe(item), f"{'.'.join(path)} is {str(value)[:80]!r}, expected {name}", path)
+        raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected {name}", path)
     return value
 
 
@@ -56,7 +59,7 @@ def required(item: Object, *path: str) -> str:
     """Return the string at the path. Raise Malformed if it is absent or empty."""
     value = text(item, *path)
     if not value:
-        raise Malformed(describe(item), f"{'.'.join(path)} is missing", path)
+        raise malformed(item, f"{'.'.join(path)} is missing", path)
     return value
 
 
@@ -77,7 +80,7 @@ def replicas(item: Object, *path: str) -> int:
     if value is None:
         return 1
     if not 0 <= value <= MAX_REPLICAS:
-        raise Malformed(describe(item), f"{'.'.join(path)} is {value}, expected 0 to {MAX_REPLICAS}", path)
+        raise malformed(item, f"{'.'.join(path)} is {value}, expected 0 to {MAX_REPLICAS}", path)
     return value
 
 
@@ -86,7 +89,7 @@ def int_or_text(item: Object, *path: str) -> int | str | None:
     value = at(item, *path)
     if value is None or isinstance(value, str) or (isinstance(value, int) and not isinstance(value, bool)):
         return value
-    raise Malformed(describe(item), f"{'.'.join(path)} is {str(value)[:80]!r}, expected a number or a percentage", path)
+    raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected a number or a percentage", path)
 
 
 def items(item: Object, *path: str) -> list[Object]:
@@ -95,7 +98,7 @@ def items(item: Object, *path: str) -> list[Object]:
     if value is None:
         return []
     if not isinstance(value, list) or not all(isinstance(entry, dict) for entry in value):
-        raise Malformed(describe(item), f"{'.'.join(path)} is not a list of objects", path)
+        raise malformed(item, f"{'.'.join(path)} is not a list of objects", path)
     return value
 
 
@@ -105,7 +108,7 @@ def texts(item: Object, *path: str) -> tuple[str, ...]:
     if value is None:
         return ()
     if not isinstance(value, list) or not all(isinstance(entry, str) for entry in value):
-        raise Malformed(describe(item), f"{'.'.join(path)} is not a list of strings", path)
+        raise malformed(item, f"{'.'.join(path)} is not a list of strings", path)
     return tuple(value)
 
 
@@ -120,13 +123,11 @@ def instant(item: Object, *path: str) -> datetime | None:
     if not value:
         return None
     if not _TIME.fullmatch(value):
-        raise Malformed(describe(item), f"{'.'.join(path)} is {value[:40]!r}, expected an RFC 3339 timestamp", path)
+        raise malformed(item, f"{'.'.join(path)} is {value[:40]!r}, expected an RFC 3339 timestamp", path)
     try:
         return datetime.fromisoformat(value).astimezone(UTC)
     except (ValueError, OverflowError):  # an impossible date, such as day 45
-        raise Malformed(
-            describe(item), f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path
-        ) from None
+        raise malformed(item, f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path) from None
 
 
 def created(item: Object) -> datetime:
@@ -163,7 +164,7 @@ def seconds(item: Object, *path: str) -> timedelta | None:
     if value is None:
         return None
     if not 0 <= value <= MAX_SECONDS:
-        raise Malformed(describe(item), f"{'.'.join(path)} is {value}, expected 0 to {MAX_SECONDS}", path)
+        raise malformed(item, f"{'.'.join(path)} is {value}, expected 0 to {MAX_SECONDS}", path)
     return timedelta(seconds=value)
 
 
@@ -187,7 +188,7 @@ def strings(item: Object, *path: str) -> dict[str, str]:
     found = mapping(item, *path)
     for key, value in found.items():
         if not isinstance(value, str):
-            raise Malformed(describe(item), f"{'.'.join(path)}.{key} is {str(value)[:80]!r}, expected a string", path)
+            raise malformed(item, f"{'.'.join(path)}.{key} is {str(value)[:80]!r}, expected a string", path)
     return found
 
 

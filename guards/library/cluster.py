@@ -2,10 +2,10 @@
 
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Literal
 
 from guards.core import model
 from guards.core.poll import is_ready
@@ -24,6 +24,7 @@ from guards.kube.ports import Clock, ManagementCluster
 from guards.library import recorded, settings
 from guards.library.results import GuardError
 from guards.library.sources import ReadOnly, Recording
+from guards.parameters import Scope
 from guards.shared.naming import ARGO_NAMESPACE, GUARDS, WORKFLOW_TEMPLATE
 from guards.shared.text import described, in_python_terms
 
@@ -37,8 +38,8 @@ class Machine:
 
     name: str
     """The name of the Machine."""
-    scope: str
-    """`control-plane` or `workers`."""
+    scope: Literal["control-plane", "workers"]
+    """The scope that it belongs to."""
     pool: str
     """The name of its control plane or MachineDeployment. Empty if it has none."""
     node: str
@@ -123,13 +124,14 @@ class Cluster:
             raise GuardError(f"at is {described(at)}, expected a datetime with a time zone")
         with public_errors():
             recording = Recording(recorded.objects_in(objects), (at or ServerClock().now()).astimezone(UTC))
+        with public_errors(), recording.opened():
             namespace, name = recorded.the_cluster(recording, cluster)
             recorded.require_complete(recording, namespace, name)
             values = settings.inferred(recording, namespace, name)
             for template in recording.all(WORKFLOW_TEMPLATE_KIND):
                 if text(template, "metadata", "name") == WORKFLOW_TEMPLATE:
                     values = settings.of_template(recording, template, namespace, name)
-        return cls(lambda: nullcontext((recording, recording)), values)
+        return cls(recording.opened, values)
 
     def machines(self) -> tuple[Machine, ...]:
         """Return the cluster's Machines, except those of exempt pools.
@@ -157,7 +159,7 @@ def _live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str
 def _public_machine(machine: model.Machine) -> Machine:
     return Machine(
         name=machine.name,
-        scope=str(machine.scope),
+        scope="control-plane" if machine.scope == Scope.CONTROL_PLANE else "workers",
         pool=machine.pool,
         node=machine.node,
         version=machine.version,

@@ -1,6 +1,6 @@
 """The public guards. Each reads a cluster as a run does, and applies the run's own rules."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -16,6 +16,7 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import Unreachable
 from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import Clock
+from guards.library.arguments import RunParameters, ScopeName, Unchecked
 from guards.library.cluster import Cluster, public_errors
 from guards.library.results import GuardError, Result, public_result
 from guards.library.sources import Recording
@@ -29,7 +30,7 @@ from guards.shared.text import described
 POLL_EVERY = timedelta(seconds=10)
 
 
-def preflight(cluster: Cluster, parameters: Mapping[str, str | int | bool] | None = None) -> Result:
+def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Result:
     """Return what the preflight of a run would decide now. It passes if the run would start, or has nothing to do.
 
     It does not wait. If a run would first wait, as for a machine that may be rebooting, it fails, and its first finding
@@ -48,7 +49,9 @@ def preflight(cluster: Cluster, parameters: Mapping[str, str | int | bool] | Non
     return public_result(moment.preflight_now(poll, ledger, holder), _left_to_a_run(poll.parameters))
 
 
-def within_budget(cluster: Cluster, *, scope: str = "all", max_unavailable: int | None = None) -> Result:
+def within_budget(
+    cluster: Cluster, *, scope: ScopeName | Unchecked = "all", max_unavailable: int | None = None
+) -> Result:
     """Return whether at most `max_unavailable` machines per scope are not Ready, deleting or missing (G1, G2, G5).
 
     It fails if Cluster API cannot reach the Nodes. As in a run, the scope `workers` also needs the control plane within
@@ -73,7 +76,9 @@ def within_budget(cluster: Cluster, *, scope: str = "all", max_unavailable: int 
     return public_result(moment.budget_now(poll))
 
 
-def wait_until_settled(cluster: Cluster, *, scope: str = "all", timeout: str | float | timedelta = "1h") -> Result:
+def wait_until_settled(
+    cluster: Cluster, *, scope: ScopeName | Unchecked = "all", timeout: str | float | timedelta = "1h"
+) -> Result:
     """Block until every machine is up to date and has been available for 30 s, and no replacement is open.
 
     A rollout that the gate holds is not settled. After the timeout, the result has exit code 4 and names what is
@@ -115,7 +120,7 @@ class _Reader:
 
 
 @contextmanager
-def _reading(cluster: Cluster, given: Mapping[str, str | int | bool] | None) -> Iterator[_Reader]:
+def _reading(cluster: Cluster, given: RunParameters | None) -> Iterator[_Reader]:
     if not isinstance(cluster, Cluster):
         raise GuardError(f"cluster is {described(cluster)}, expected the result of Cluster.connect or from_objects")
     try:

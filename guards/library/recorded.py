@@ -21,6 +21,8 @@ def objects_in(given: object) -> list[Object]:
         return objects_in(given["items"])
     if isinstance(given, dict) and "kind" in given and "apiVersion" in given:
         return [given]
+    if isinstance(given, dict) and "metadata" in given:
+        raise GuardError(f"{describe(given)} lacks its kind or apiVersion. Next: add it, or record with `{RECORD}`")
     if isinstance(given, list | tuple):
         return [found for each in given for found in objects_in(each)]
     raise GuardError(f"seen {described(given)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")

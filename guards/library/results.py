@@ -4,10 +4,14 @@ These classes are separate from the rules' own, which may change. Their fields a
 """
 
 from dataclasses import dataclass
+from typing import Literal
 
 from guards.core import verdict
 from guards.exits import Exit
 from guards.shared import remedies
+from guards.shared.rules import RuleId
+
+DecisionName = Literal["", "roll", "converged", "scaling", "bootstrapping", "unhealthy", "refused", "superseded"]
 
 
 class GuardError(Exception):
@@ -30,8 +34,8 @@ class Remedy:
     """The instruction."""
     command: str
     """The shell command that carries it out. Empty if it is done by hand or in git."""
-    loss: str
-    """What it can lose: `nothing`, `safeguards`, `data` or `quorum`."""
+    loss: Literal["nothing", "safeguards", "data", "quorum"]
+    """What it can lose."""
     first: "tuple[Remedy, ...]" = ()
     """The steps that must come before it, in order."""
 
@@ -40,7 +44,7 @@ class Remedy:
 class Finding:
     """One cause of a failure."""
 
-    rule: str
+    rule: RuleId | Literal[""]
     """The ID of the [rule](rules.md), such as `G2`. Empty for a cause without one, such as a timeout."""
     subject: str
     """The object that it concerns, as `Kind name`. Empty if only the text names it."""
@@ -60,7 +64,7 @@ class Result:
     """The answer, for people."""
     findings: tuple[Finding, ...] = ()
     """The causes of a failure. Empty if the guard passed."""
-    decision: str = ""
+    decision: DecisionName = ""
     """From `preflight` only: `roll`, `converged`, `scaling`, `bootstrapping`, `unhealthy` or `refused`."""
     not_checked: tuple[str, ...] = ()
     """What only a run evaluates for this cluster, such as `check ceph`. The result says nothing about these."""
@@ -75,7 +79,8 @@ class Result:
 
 
 def public_result(result: verdict.Result, not_checked: tuple[str, ...] = ()) -> Result:
-    return Result(int(result.exit), result.text, public_findings(result), str(result.decision or ""), not_checked)
+    decision: DecisionName = result.decision.value if result.decision else ""
+    return Result(int(result.exit), result.text, public_findings(result), decision, not_checked)
 
 
 def public_findings(result: verdict.Result) -> tuple[Finding, ...]:

@@ -1,11 +1,14 @@
 """The two sources of a public `Cluster`: an API server and a recording. Neither can write."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from datetime import datetime, timedelta
-from typing import NoReturn, TypeVar
+from itertools import chain
+from typing import NoReturn, Self, TypeVar
 
 from guards.kube.access import READ, Kind, pluralized
-from guards.kube.errors import Forbidden, NotFound, NotServed
+from guards.kube.attribution import attributed
+from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
 from guards.kube.fields import label, text
 from guards.kube.ports import ManagementCluster, Object
 
@@ -74,6 +77,14 @@ class Recording(_WithoutWrites):
             )
         for (group, kind, _, _), each in distinct.items():
             self._by_kind.setdefault((group, kind), []).append(each)
+
+    @contextmanager
+    def opened(self) -> Iterator[tuple[Self, Self]]:
+        """Yield the recording as a cluster and as its clock, and name the recorded object in any Malformed error."""
+        try:
+            yield self, self
+        except Malformed as error:
+            raise attributed(error, chain.from_iterable(self._by_kind.values())) from None
 
     def all(self, kind: Kind) -> "list[Object]":
         """Return the objects of a kind in all namespaces."""

@@ -14,6 +14,7 @@ from functools import cache
 from importlib.metadata import packages_distributions
 from pathlib import Path
 
+from guards.library.arguments import PhaseName, Unchecked
 from guards.shared.hooks import Phase
 from guards.shared.text import described
 from workflows.manifests import step_image
@@ -44,7 +45,7 @@ class HookResult:
 
 def run_hook(
     site: Site | str | os.PathLike[str],
-    phase: str,
+    phase: PhaseName | Unchecked,
     name: str | Callable[..., object] | Hook,
     values: Mapping[str, str] | None = None,
     *,

@@ -1,11 +1,11 @@
 """The exported manifests as Hera objects."""
 
 import os
-from collections.abc import Mapping
-from typing import TypeVar, cast
+from typing import Literal, TypeVar, cast
 
 from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
 
+from guards.library.arguments import RunParameters, Unchecked
 from guards.shared.text import described, did_you_mean
 from workflows import template
 from workflows.library.runs import target_of
@@ -16,6 +16,7 @@ from workflows.site.model import as_site
 from workflows.submission.workflow import anonymous
 
 W = TypeVar("W", bound=Workflow)
+StepName = Literal["rollout", "preflight", "control-plane", "workers", "report"]
 
 
 def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTemplate:
@@ -26,11 +27,11 @@ def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTempl
     return _load(WorkflowTemplate, template.build(site))
 
 
-def step(workflow_template: WorkflowTemplate, name: str) -> models.Template:
+def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> models.Template:
     """Return the template of one step, for a `customize` function to change in place.
 
     The names `preflight`, `control-plane`, `workers` and `report` are stable, and so is `rollout` for the entrypoint. A
-    hook's is `hook-PHASE-NAME`, such as `hook-before-machine-record`.
+    hook's is `hook-PHASE-NAME`, such as `guards.Unchecked("hook-before-machine-record")`.
 
     Raises:
         SiteError: The WorkflowTemplate has no such step.
@@ -57,7 +58,7 @@ def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate
 def hera_workflow(
     site: Site | str | os.PathLike[str],
     cluster: str | None = None,
-    parameters: Mapping[str, str | int | bool] | None = None,
+    parameters: RunParameters | None = None,
     *,
     namespace: str | None = None,
 ) -> Workflow:

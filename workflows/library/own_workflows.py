@@ -2,34 +2,52 @@
 
 import os
 import re
-from collections.abc import Mapping
-from typing import Any
+import warnings
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, TypedDict, Unpack
 
 from hera.workflows import DAG, Parallel, Step, Steps, Task, Workflow, models
 from hera.workflows._context import _context  # private, but the only way to the enclosing Workflow; tests pin it
 from pydantic.alias_generators import to_camel
 
 from guards.flags import find_cluster, read_parameters
+from guards.library.arguments import RunParameters
 from guards.parameters import ASKED
-from guards.shared.naming import LOCK_NAMESPACE, SUBMITTER
+from guards.shared.naming import INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER, instance_labels
 from guards.shared.text import described
 from workflows.library.runs import RunError, public_errors, texts_of
 from workflows.manifests import steps, submit_step
 from workflows.site import Site
+from workflows.site.clusters import Cluster
 from workflows.site.model import as_site
+
+
+class StepOptions(TypedDict, total=False):
+    """The arguments of Hera's `Step` and `Task` that `rollout` passes on. Hera converts many types for some."""
+
+    when: str | None
+    depends: str | None
+    dependencies: list[str] | None
+    continue_on: models.ContinueOn | None
+    hooks: dict[str, models.LifecycleHook] | None
+    on_exit: Any
+    with_items: Any
+    with_param: Any
+    with_sequence: models.Sequence | None
 
 
 def rollout(
     site: Site | str | os.PathLike[str],
     cluster: str,
-    parameters: Mapping[str, str | int | bool] | None = None,
+    parameters: RunParameters | None = None,
     *,
     name: str | None = None,
-    **options: Any,
+    **options: Unpack[StepOptions],
 ) -> Task | Any:
     """Add a step to the enclosing `Steps` or `DAG` that starts a run, waits, and succeeds only if the run did.
 
-    It returns Hera's `Step` or `Task`, whose output parameters are `run`, `exit-code` and `findings`.
+    It returns Hera's `Step` or `Task`, whose output parameters are `run`, `exit-code` and `findings`. It labels the
+    Workflow with `argo.instanceID`, and gives a `UserWarning` if the cluster can roll out before the step begins.
 
     Args:
         site: The configuration, or the path of its file. It must list `submitter` under `serviceAccounts`.
@@ -55,7 +73,12 @@ def rollout(
     name = name or ("rollout" if _is_expression(cluster) else cluster.rpartition("/")[2].replace(".", "-"))
     if not (isinstance(name, str) and re.fullmatch(r"[a-zA-Z0-9][-a-zA-Z0-9]*", name)):
         raise RunError(f"the step's name is {described(name)}. Next: pass a name of letters, digits and hyphens")
-    kind = Task if isinstance(block, DAG) else Step
+    if site.argo.instance_id:
+        workflow.labels = instance_labels(site.argo.instance_id) | (workflow.labels or {})
+    targets = _known_targets(site, arguments["cluster"], options.get("with_items"))
+    for warning in _warnings(site, workflow, targets):
+        warnings.warn(warning, stacklevel=2)
+    kind: Callable[..., Task | Step] = Task if isinstance(block, DAG) else Step
     return kind(name=name, template=submit_step.template(site), arguments=arguments, **options)
 
 
@@ -126,6 +149,37 @@ def _require_runnable(site: Site, workflow: Workflow) -> None:
         )
 
 
+def _known_targets(site: Site, cluster: str, with_items: object) -> list[Cluster]:
+    """Return the clusters that the step rolls out, as far as they are known before Argo evaluates an expression."""
+    if len(site.clusters) == 1:
+        return list(site.clusters)
+    names = {cluster}
+    if isinstance(with_items, list | tuple):
+        names = {cluster.replace(" ", "").replace("{{item}}", str(item)) for item in with_items}
+    return [listed for listed in site.clusters if names & {listed.name, f"{listed.namespace}/{listed.name}"}]
+
+
+def _warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> Iterator[str]:
+    instance = (workflow.labels or {}).get(INSTANCE_LABEL)
+    if site.argo.instance_id and instance != site.argo.instance_id:
+        yield (
+            f"the Workflow has the instance ID {instance!r}, so the controller of argo.instanceID "
+            f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}"
+        )
+    for cluster in targets:
+        subject = f"cluster {cluster.namespace}/{cluster.name}"
+        if not site.enforces(cluster):
+            yield (
+                f"{subject} is in watch mode, so a change rolls out without waiting for this Workflow. "
+                "Next: set enforce: true and trigger: false on the cluster, then capi-rollout install"
+            )
+        elif cluster.trigger and site.adapter_of(cluster) and (site.events.enabled or site.backstop):
+            yield (
+                f"{subject} has a trigger, so a change to its control plane starts a run without waiting for this "
+                "Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
+            )
+
+
 def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
     """Return the step's inputs that select the cluster. The pod looks an expression's value up in `clusters`."""
     if not isinstance(cluster, str):
@@ -137,7 +191,7 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
     return {"cluster": key, "clusters": key}
 
 
-def _run_arguments(parameters: Mapping[str, str | int | bool] | None) -> dict[str, str]:
+def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     """Return the run parameters as text. The pod validates what only Argo can evaluate."""
     texts = texts_of(parameters)
     if named := [each for each in submit_step.OF_THE_CLUSTER if each in texts]:

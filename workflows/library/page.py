@@ -88,4 +88,5 @@ def _attributes(node: ast.ClassDef) -> Iterator[str]:
 
 def _code(node: ast.AST) -> str:
     """Return the source of a node, without the quotes of forward references."""
-    return ast.unparse(node).replace("'", "").replace("Manifest", "dict[str, Any]")
+    source = ast.unparse(node)
+    return source.replace("'", '"' if "Literal[" in source else "").replace("Manifest", "dict[str, Any]")

@@ -1,7 +1,7 @@
 """Connect a cluster, submit a run and wait for it from Python. Nothing here prints."""
 
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -14,6 +14,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import KubeError, NotConfigured
+from guards.library.arguments import RunParameters
 from guards.library.results import Finding, public_findings
 from guards.parameters import as_texts
 from guards.runner.follower import Unfinished
@@ -94,7 +95,7 @@ class RunResult:
 def submit(  # noqa: PLR0913 - the flags of the command
     site: Site | str | os.PathLike[str],
     cluster: str | None = None,
-    parameters: Mapping[str, str | int | bool] | None = None,
+    parameters: RunParameters | None = None,
     *,
     namespace: str | None = None,
     dry_run: bool = False,
@@ -211,7 +212,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
 def target_of(
     site: Site | str | os.PathLike[str],
     cluster: str | None,
-    parameters: Mapping[str, str | int | bool] | None,
+    parameters: RunParameters | None,
     namespace: str | None,
 ) -> Target:
     """Return the namespace and parameters of the run to submit. Raise RunError if an argument is invalid."""
@@ -227,7 +228,7 @@ def target_of(
         return resolve(as_site(site), namespace, given, _HINTS)
 
 
-def texts_of(parameters: Mapping[str, str | int | bool] | None) -> dict[str, str]:
+def texts_of(parameters: RunParameters | None) -> dict[str, str]:
     try:
         return as_texts(parameters)
     except ValueError as error:

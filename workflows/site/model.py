@@ -2,10 +2,11 @@
 
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
+from typing import Protocol
 
 from pydantic import Field, PrivateAttr, ValidationError, model_validator
 
@@ -31,6 +32,16 @@ from workflows.site.storage import require_no_overlap
 from workflows.site.storage_expansion import storage_hooks
 from workflows.site.volume_levels import require_valid_volumes
 from workflows.yamls.mistakes import mistakes
+
+
+class HeraTemplate(Protocol):
+    """Any kind of Hera template. This module does not import Hera, which takes a second to load."""
+
+    @property
+    def name(self) -> str | None: ...
+
+    @property
+    def retry_strategy(self) -> object: ...
 
 
 @dataclass(frozen=True)
@@ -80,10 +91,10 @@ class Site(SiteKeys):
     def with_hooks(  # noqa: PLR0913 - one for each phase
         self,
         *,
-        before_rollout: Sequence[object] = (),
-        before_machine: Sequence[object] = (),
-        after_machine: Sequence[object] = (),
-        after_rollout: Sequence[object] = (),
+        before_rollout: Sequence[Hook | Callable[..., object] | HeraTemplate] = (),
+        before_machine: Sequence[Hook | Callable[..., object] | HeraTemplate] = (),
+        after_machine: Sequence[Hook | Callable[..., object] | HeraTemplate] = (),
+        after_rollout: Sequence[Hook | Callable[..., object] | HeraTemplate] = (),
         cluster: str | None = None,
         pool: str | None = None,
     ) -> "Site":

@@ -1,13 +1,20 @@
 """The `storage` of the config file. Attribute docstrings become the schema and the reference page."""
 
 from datetime import timedelta
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
+from guards.library.arguments import Unchecked
 from guards.shared.durations import parse_duration
 from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
 from workflows.site.forms import DISKS, FORMS, STORAGE_KIND, Duration, Name, Part, empty_if_blank
+
+if TYPE_CHECKING:
+    _KindName = Literal["rook", "longhorn", "cloudnativepg", "linstor"] | Unchecked
+    _DisksName = Literal["wiped", "kept"] | Unchecked
+else:  # the patterns validate these fields, and select their error messages
+    _KindName = _DisksName = str
 
 
 def _usable_grace(text: str) -> str:
@@ -22,13 +29,13 @@ class Storage(Part):
     In Python, list it in a `Site`'s `storage`: `Storage(kind="rook", disks="wiped")`.
     """
 
-    kind: Annotated[str, Field(pattern=STORAGE_KIND)]
+    kind: Annotated[_KindName, Field(pattern=STORAGE_KIND)]
     """`rook`, `longhorn`, `cloudnativepg` or `linstor`.
 
     Support for Longhorn is not tested with attached volumes or a rebuild. Support for LINSTOR only reads, and is not
     tested against a real LINSTOR.
     """
-    disks: Annotated[str, Field(pattern=DISKS)]
+    disks: Annotated[_DisksName, Field(pattern=DISKS)]
     """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.
     With `kept`, nothing is destroyed, and the rollout waits for them to return.
     """

@@ -5,8 +5,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.core.model import HealthCheck
-from guards.kube.errors import Malformed
-from guards.kube.fields import MAX_SECONDS, describe, items, required, seconds, selector, text
+from guards.kube.fields import MAX_SECONDS, items, malformed, required, seconds, selector, text
 from guards.kube.ports import Object
 from guards.shared.durations import go_seconds
 from guards.shared.labels import Selector
@@ -66,7 +65,7 @@ def go_duration(item: Object, written: str, path: tuple[str, ...]) -> timedelta:
         return timedelta(seconds=min(go_seconds(written), MAX_SECONDS))
     except ValueError:
         seen = f"{path[-1]} is {written[:40]!r}, expected a duration like 10m0s"
-        raise Malformed(describe(item), seen, path) from None
+        raise malformed(item, seen, path) from None
 
 
 def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:

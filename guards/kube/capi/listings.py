@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from guards.kube.access import Kind
+from guards.kube.attribution import attributed
 from guards.kube.errors import Malformed, NotFound
 from guards.kube.fields import describe, required
 from guards.kube.ports import ManagementCluster, Object
@@ -48,7 +49,7 @@ class Listings:
     def one(self, kind: Kind, name: str, read: Read[T]) -> T:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
-        return read(item, served_at(item, kind))
+        return _parsed(read, item, served_at(item, kind))
 
     def all(self, kind: Kind, read: Read[T], labels: str | None = None) -> list[T]:
         """Return the parsed objects of a kind from the cache, listing them first if needed.
@@ -89,7 +90,7 @@ class Listings:
         def row(item: Object) -> T:
             version = served_at(item, kind)
             key = (version, required(item, "metadata", "uid"), required(item, "metadata", "resourceVersion"))
-            after[key] = before[key] if key in before else read(item, version)
+            after[key] = before[key] if key in before else _parsed(read, item, version)
             found: T = after[key]
             return found
 
@@ -97,6 +98,13 @@ class Listings:
         rows = self.cluster.list(kind, self.namespace, labels, row)
         self._read[kind] = after
         return rows
+
+
+def _parsed(read: Read[T], item: Object, version: str) -> T:
+    try:
+        return read(item, version)
+    except Malformed as error:
+        raise attributed(error, [item]) from None
 
 
 def served_at(item: Object, kind: Kind) -> str:

@@ -261,3 +261,29 @@ def test_invalid_argument_is_a_usage_error(guard: Any, arguments: dict[str, Any]
 def test_time_of_a_recording_must_be_a_datetime_with_a_zone(at: Any) -> None:
     with pytest.raises(guards.GuardError):
         guards.Cluster.from_objects(Recording("talos", "v1beta2").objects, at=at)
+
+
+@pytest.mark.parametrize(
+    ("kind", "section", "entries", "field"),
+    [
+        ("Machine", "status", "conditions", "lastTransitionTime"),
+        ("Machine", "metadata", "ownerReferences", "kind"),
+        ("Machine", "metadata", "ownerReferences", "uid"),
+        ("Cluster", "status", "conditions", "status"),
+    ],
+)
+def test_mistake_in_a_list_entry_names_the_object_and_the_field(kind, section, entries, field):
+    recording = Recording("kubeadm", "v1beta2")
+    item = recording.all(kind)[0]
+    for entry in item[section][entries]:
+        entry[field] = False
+    message = rf"^{kind} \S+/{item['metadata']['name']}: {section}\.{entries}\[\d+\]\.{field} is 'False'"
+    with pytest.raises(guards.GuardError, match=message):
+        guards.within_budget(recording.cluster())
+
+
+def test_object_without_an_api_version_is_named():
+    recording = Recording("kubeadm", "v1beta2")
+    del recording.workers[0]["apiVersion"]
+    with pytest.raises(guards.GuardError, match=f"{recording.workers[0]['metadata']['name']} lacks"):
+        recording.cluster()

@@ -10,6 +10,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.meta.docs.test_docs import MANUAL
 
@@ -37,7 +38,9 @@ def test_readme_begins_with_the_demo_and_test_commands() -> None:
 def test_python_blocks_work_with_the_example_config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (addition,) = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
     monkeypatch.chdir(tmp_path)
-    Path("rollout.yaml").write_text((ROOT / "rollout.yaml").read_text() + addition)
+    config = yaml.safe_load((ROOT / "rollout.yaml").read_text() + addition)
+    config["clusters"][0]["trigger"] = False
+    Path("rollout.yaml").write_text(yaml.safe_dump(config))
     Path("readme.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", README, re.DOTALL)))
     names = runpy.run_path("readme.py")
     assert "capi-rollout-submitter" in names["workflow"].to_yaml()

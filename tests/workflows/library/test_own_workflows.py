@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 import yaml
-from hera.workflows import DAG, Parameter, Steps, Workflow, script
+from hera.workflows import DAG, CronWorkflow, Parameter, Steps, Workflow, WorkflowTemplate, script
 
 import workflows
 from tests.guards.library.test_recorded import Recording
@@ -56,8 +56,9 @@ def in_steps() -> Workflow:
         staging = rollout(FLEET, "staging", {"acknowledge": True, "maxConcurrentUnavailable": 2})
         with steps.parallel():
             rollout(FLEET, "production", {"scope": "{{workflow.parameters.scope}}"})
-            rollout(FLEET, "edge/lab", name="far")
-        rollout(FLEET, "{{item}}", with_items=["homelab", "shop"])
+            with pytest.warns(UserWarning, match="edge/lab has a trigger"):
+                rollout(FLEET, "edge/lab", name="far")
+        rollout(FLEET, "{{item}}", with_items=["staging", "shop"])
         show(arguments=[staging.get_parameter("findings")])
     return built
 
@@ -130,6 +131,58 @@ def test_invalid_argument_is_a_usage_error(case: str) -> None:
 def test_step_that_could_never_run_is_refused(kind: Any, outer: Any, inner: Any) -> None:
     with workflow(**outer), kind(name="all", **inner), pytest.raises(RunError):
         rollout(FLEET, "staging")
+
+
+NO_EVENTS = {"events": {"enabled": False}}
+
+
+@pytest.mark.parametrize(
+    ("config", "cluster", "options", "warning"),
+    [
+        ({}, "homelab", {}, "default/homelab has a trigger"),
+        (NO_EVENTS | {"backstop": True}, "homelab", {}, "default/homelab has a trigger"),
+        ({}, "{{item}}", {"with_items": ["staging", "homelab"]}, "default/homelab has a trigger"),
+        ({}, "edge/{{ item }}", {"with_items": ["shop", "lab"]}, "edge/lab has a trigger"),
+        ({"clusters": CLUSTERS[2:3]}, "{{workflow.parameters.name}}", {}, "default/homelab has a trigger"),
+        (NO_EVENTS, "default/lab", {}, "default/lab is in watch mode"),
+    ],
+)
+def test_cluster_that_would_overtake_the_workflow_warns_at_the_call(config, cluster, options, warning):
+    with workflow(), Steps(name="all"), pytest.warns(UserWarning, match=warning) as warned:
+        rollout(Site.model_validate(CONFIG | config), cluster, **options)
+    assert [message.filename for message in warned] == [__file__]
+
+
+@pytest.mark.parametrize(
+    ("config", "cluster"),
+    [
+        ({}, "staging"),
+        ({}, "{{workflow.parameters.name}}"),
+        (NO_EVENTS, "homelab"),
+        ({"clusters": [METAL | {"name": "rke", "controlPlaneProvider": "other"}]}, "rke"),
+    ],
+)
+def test_cluster_without_a_known_trigger_gives_no_warning(config, cluster, recwarn):
+    with workflow(), Steps(name="all"):
+        rollout(Site.model_validate(CONFIG | config), cluster)
+    assert recwarn.list == []
+
+
+BLUE = Site.model_validate(CONFIG | {"argo": {"instanceID": "blue"}})
+INSTANCE = "workflows.argoproj.io/controller-instanceid"
+
+
+@pytest.mark.parametrize("kind", [Workflow, WorkflowTemplate, partial(CronWorkflow, schedules=["0 3 * * *"])])
+def test_step_addresses_its_workflow_to_the_controller_of_the_runs(kind):
+    with kind(name="own", entrypoint="all", labels={"team": "ops"}) as built, Steps(name="all"):
+        rollout(BLUE, "staging")
+    assert built.to_dict()["metadata"]["labels"] == {"team": "ops", INSTANCE: "blue"}
+
+
+def test_label_of_another_controller_is_kept_with_a_warning():
+    with workflow(labels={INSTANCE: "green"}) as built, Steps(name="all"), pytest.warns(UserWarning, match="green"):
+        rollout(BLUE, "staging")
+    assert built.labels == {INSTANCE: "green"}
 
 
 def test_step_needs_enclosing_steps_or_a_dag() -> None:
@@ -246,8 +299,9 @@ def test_python_blocks_of_the_manual_run_as_written(manual: Path, monkeypatch: p
 
 
 @pytest.mark.thorough
-def test_python_blocks_of_the_manual_pass_strict_type_checking(manual: Path, repository: Path) -> None:
-    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", str(manual)]
+def test_mypy_accepts_the_manual_and_finds_every_planted_mistake(manual: Path, repository: Path) -> None:
+    planted = Path(__file__).with_name("typed_program.py")
+    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", str(manual), str(planted)]
     done = subprocess.run(command, cwd=repository, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 

@@ -19,8 +19,9 @@ enforce: true
 serviceAccounts: [submitter, guards]
 clusters:
   - name: staging
+    trigger: false
     infrastructure: &metal {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}
-  - {name: production, infrastructure: *metal}
+  - {name: production, trigger: false, infrastructure: *metal}
 """
 GIT = "git -c user.name=tester -c user.email=tester@example.org"
 

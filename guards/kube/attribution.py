@@ -1,0 +1,33 @@
+"""Name the object in an error about one of its parts, such as a condition, which has no name of its own."""
+
+from collections.abc import Iterable
+
+from guards.kube.errors import Malformed
+from guards.kube.fields import describe
+from guards.kube.ports import Object
+
+
+def attributed(error: Malformed, objects: Iterable[Object]) -> Malformed:
+    """Return the error with the object and full path of its field, or unchanged if none of `objects` has that part."""
+    if error.part is None:
+        return error
+    for item in objects:
+        if path := _path_to(error.part, item):
+            return Malformed(describe(item), f"{path.removeprefix('.')}.{error.problem}", error.path)
+    return error
+
+
+def _path_to(part: object, value: object) -> str:
+    """Return a path such as `.status.conditions[2]`. Empty unless `part` itself, not a copy, is inside `value`."""
+    if isinstance(value, dict):
+        children = {f".{key}": child for key, child in value.items()}
+    elif isinstance(value, list):
+        children = {f"[{index}]": child for index, child in enumerate(value)}
+    else:
+        return ""
+    for segment, child in children.items():
+        if child is part:
+            return segment
+        if rest := _path_to(part, child):
+            return segment + rest
+    return ""
