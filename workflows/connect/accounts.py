@@ -17,9 +17,9 @@ from guards.shared.workload_access import (
 from guards.storage.profile import STEP_READS, profile_of
 from workflows.manifests.hook_access import secret_of
 from workflows.site import Cluster, Site
-from workflows.site.checks import checks_of
+from workflows.site.check_levels import checks_of
 from workflows.site.hook_levels import hooks_parameter
-from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import entries_of
 
 HOME = "kube-system"
 """The namespace of the ServiceAccounts and their tokens."""

@@ -60,7 +60,7 @@ from workflows.plan.ahead import NODE
 from workflows.sensor import NAME as TRIGGER
 from workflows.sensor import names
 from workflows.site import Site, strict
-from workflows.site.checks import checks_of
+from workflows.site.check_levels import checks_of
 from workflows.site.storage_expansion import StorageHook
 
 T = TypeVar("T")

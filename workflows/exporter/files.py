@@ -44,7 +44,7 @@ from workflows.manifests import kustomize
 from workflows.manifests.hooks import images_in
 from workflows.manifests.metadata import Manifest
 from workflows.site import RESERVED_OVERLAYS, Cluster, Image, Pool, Site, SiteError
-from workflows.site.checks import uncompiled_warning
+from workflows.site.check_levels import uncompiled_warning
 from workflows.site.installation import UNPUBLISHED
 from workflows.site.model import as_site, is_of_a_program
 from workflows.yamls import plain as yamls

@@ -6,8 +6,8 @@ from guards.kube.access import Rule
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.site import Site
-from workflows.site.checks import checks_of
-from workflows.site.storage import entries_of
+from workflows.site.check_levels import checks_of
+from workflows.site.storage_expansion import entries_of
 
 ROLE = "capi-rollout-checks"
 

@@ -10,7 +10,7 @@ from typing import Any
 from workflows.manifests import talosctl
 from workflows.manifests.metadata import Manifest
 from workflows.site import Image, Site
-from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import entries_of
 from workflows.yamls.reading import documents
 
 CONFIGURATION = "capi-rollout-kustomizeconfig.yaml"

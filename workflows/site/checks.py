@@ -1,9 +1,9 @@
 """The `checks` of the config file. Attribute docstrings become the schema and the reference page."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import timedelta
-from typing import Annotated, Any
+from typing import Annotated
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field, ValidationError, ValidationInfo, model_validator
@@ -11,14 +11,11 @@ from pydantic_core import InitErrorDetails
 
 from guards.checks.expression import CelMissing, why_invalid
 from guards.kube.access import pluralized
-from guards.parameters import Scope
-from guards.shared.canary import pool_key
-from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck, admin_secret
+from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusCheck
 from guards.shared.durations import parse_duration
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
 from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, Duration, KindName, Name, Part
-from workflows.site.storage_expansion import storage_checks
 
 FOR_EXPORT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
@@ -114,7 +111,7 @@ class Objects(Part):
             raise ValueError("secret is for a workload cluster; the management cluster is read with exported RBAC")
         check = self.spec()  # refuses Secrets
         if info.context == FOR_EXPORT:
-            _raise(((key,), text) for key, text in object_mistakes(check))
+            raise_mistakes(((key,), text) for key, text in object_mistakes(check))
         return self
 
     def spec(self) -> ObjectCheck:
@@ -197,73 +194,12 @@ class HealthCheck(Part):
 
 
 Checks = Annotated[tuple[HealthCheck, ...], Field(strict=False)]
-_Location = tuple[str | int, ...]
 
 
-def _levels(cluster: Any) -> Iterator[tuple[_Location, str, Checks]]:
-    """Yield (config path, pool key, checks) for the cluster itself and then for each of its pools."""
-    yield (), "", cluster.checks
-    if cluster.control_plane:
-        yield ("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane.checks
-    for number, pool in enumerate(cluster.workers):
-        yield ("workers", number), pool_key(Scope.WORKERS, pool.name), pool.checks
-
-
-def uncompiled_warning(site: Any) -> str:
-    """Return a warning if the config file's CEL health checks cannot be validated because the CEL library is missing.
-
-    Otherwise return an empty string.
-    """
-    try:
-        for check in (check for cluster in site.clusters for check in checks_of(site, cluster)):
-            if isinstance(check.source, ObjectCheck):
-                why_invalid(check.source.expression)
-    except CelMissing as error:
-        return f"the expressions of `checks` were not evaluated or type-checked: {error}"
-    return ""
-
-
-def checks_of(site: Any, cluster: Any) -> tuple[Check, ...]:
-    """Return all health checks that apply to a cluster: the global ones, its own, its pools' and its storage's.
-
-    Empty in watch mode.
-    """
-    own = (check.spec(pool) for _, pool, checks in _levels(cluster) for check in checks)
-    found = (*(check.spec() for check in site.checks), *own, *storage_checks(site, cluster))
-    return found if site.enforces(cluster) else ()
-
-
-def require_valid_checks(site: Any) -> None:
-    """Raise a ValidationError for each duplicate check name and each use of an admin kubeconfig Secret."""
-    _raise(_mistakes(site))
-
-
-def _raise(mistakes: Iterable[tuple[_Location, str]]) -> None:
+def raise_mistakes(mistakes: Iterable[tuple[tuple[str | int, ...], str]]) -> None:
     errors = [
         InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
         for path, text in mistakes
     ]
     if errors:
         raise ValidationError.from_exception_data("Site", errors)
-
-
-def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
-    admin = {admin_secret(cluster.name) for cluster in site.clusters}
-    if (budgets := site.preconditions.disruption_budgets) and budgets.secret in admin:
-        text = f"{budgets.secret} is Cluster API's admin kubeconfig; use {KUBECONFIGS} and run `connect`"
-        yield ("preconditions", "disruptionBudgets", "secret"), text
-    yield from _mistakes_in((), site.checks, (), admin)
-    for index, cluster in enumerate(site.clusters):
-        for path, pool, checks in _levels(cluster):
-            above = (*site.checks, *(cluster.checks if pool else ()))
-            yield from _mistakes_in(("clusters", index, *path), checks, above, admin)
-
-
-def _mistakes_in(path: _Location, checks: Checks, above: Checks, admin: set[str]) -> Iterator[tuple[_Location, str]]:
-    for number, check in enumerate(checks):
-        here = (*path, "checks", number)
-        if any(check.name == other.name for other in (*above, *checks[:number])):
-            yield (*here, "name"), f"another check is named {check.name}; checks add up and never override each other"
-        if (secret := check.spec().source.secret) in admin:
-            text = f"{secret} is Cluster API's admin kubeconfig; remove the key and run `connect`"
-            yield (*here, "objects" if check.objects else "prometheus", "secret"), text

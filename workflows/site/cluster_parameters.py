@@ -7,12 +7,11 @@ from guards.shared.check_specs import encode
 from guards.shared.storage import encode_storage
 from guards.shared.volumes import encode_volumes
 from workflows.site.canary import Level, canary_parameter
-from workflows.site.checks import checks_of
+from workflows.site.check_levels import checks_of
 from workflows.site.clusters import Cluster
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys
-from workflows.site.storage import entries_of
-from workflows.site.storage_expansion import storage_waivers
+from workflows.site.storage_expansion import entries_of, storage_waivers
 from workflows.site.volume_levels import declarations_of
 
 

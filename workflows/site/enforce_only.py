@@ -3,18 +3,19 @@ mode.
 """
 
 from collections.abc import Iterator
-from typing import Any
 
 from pydantic import ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
+
+from workflows.site.keys import SiteKeys
 
 KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
 """The config file keys (in snake case) that may be set only in enforce mode, at the top, cluster or pool level."""
 _Location = tuple[str | int, ...]
 
 
-def require_enforce(site: Any) -> None:
+def require_enforce(site: SiteKeys) -> None:
     """Raise a ValidationError if a config key that needs enforce mode, such as `soak`, applies only to clusters in
     watch mode.
 
@@ -42,7 +43,7 @@ def _error(whom: str) -> str:
     return f"needs enforce: true for {whom}, because a run in watch mode cannot hold a machine (docs/install.md)"
 
 
-def _watched(site: Any) -> Iterator[tuple[_Location, object, str]]:
+def _watched(site: SiteKeys) -> Iterator[tuple[_Location, object, str]]:
     if not site.enforced:
         yield (), site, "at least one cluster"
     for index, cluster in enumerate(site.clusters):

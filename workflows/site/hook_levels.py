@@ -16,8 +16,8 @@ from guards.shared.hooks import Phase
 from guards.shared.text import described
 from workflows.site.clusters import Cluster, ControlPlane, Pool
 from workflows.site.hooks import Hook, Hooks
-from workflows.site.storage import entries_of
-from workflows.site.storage_expansion import storage_steps
+from workflows.site.keys import SiteKeys
+from workflows.site.storage_expansion import entries_of, storage_steps
 
 _Location = tuple[str | int, ...]
 
@@ -37,7 +37,7 @@ def _pools(cluster: Cluster) -> Iterator[tuple[_Location, str, Pool]]:
         yield ("workers", number), pool_key(Scope.WORKERS, pool.name), pool
 
 
-def _levels(site: Any) -> Iterator[tuple[_Location, Hooks]]:
+def _levels(site: SiteKeys) -> Iterator[tuple[_Location, Hooks]]:
     yield ("hooks",), site.hooks
     for index, cluster in enumerate(site.clusters):
         yield ("clusters", index, "hooks"), cluster.hooks
@@ -48,7 +48,7 @@ def _names(phase: Phase, *levels: Hooks) -> list[str]:
     return list(dict.fromkeys(hook.name for level in levels for hook in level.of(phase)))
 
 
-def hooks_parameter(site: Any, cluster: Cluster) -> str:
+def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
     """Return a cluster's hook names by pool and phase, as JSON for the run parameter `hooks`.
 
     Empty if it has no hooks.
@@ -61,7 +61,7 @@ def hooks_parameter(site: Any, cluster: Cluster) -> str:
     return json.dumps(known, separators=(",", ":")) if known else ""
 
 
-def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
+def unprepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each pool in which no `beforeMachine` hook supplies the `prepared` input of the `afterMachine` hook `name`.
 
     The input comes from the `beforeMachine` hook with the same name. If there is none, the pool must have exactly one
@@ -82,7 +82,7 @@ def unprepared(site: Any, name: str) -> Iterator[tuple[str, list[str]]]:
                 yield f"{pool} of cluster {cluster.name}", before
 
 
-def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
+def in_order(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     """Merge the hooks of one phase from the whole config file into a single list without duplicates.
 
     The list keeps the order in which each pool runs its hooks. Raise ValueError if the config lists hooks in
@@ -109,7 +109,7 @@ def in_order(site: Any, phase: Phase) -> tuple[Hook, ...]:
     return tuple(ordered)
 
 
-def require_valid_hooks(site: Any) -> None:
+def require_valid_hooks(site: SiteKeys) -> None:
     """Raise a ValidationError if the hooks in the config file conflict.
 
     They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
@@ -123,7 +123,7 @@ def require_valid_hooks(site: Any) -> None:
         raise ValidationError.from_exception_data("Site", errors)
 
 
-def _mistakes(site: Any) -> Iterator[tuple[_Location, str]]:
+def _mistakes(site: SiteKeys) -> Iterator[tuple[_Location, str]]:
     first: dict[tuple[Phase, str], tuple[_Location, Hook]] = {}
     taken = {entry.name for cluster in site.clusters for entry in entries_of(site, cluster)}
     for path, level in _levels(site):
@@ -154,7 +154,7 @@ def as_hook(given: Any) -> Hook:
     return Hook(name=name.replace("_", "-").strip("-").lower(), python=given)
 
 
-def changes(site: Any, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
+def changes(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
     """Return the new values of the config (`Site`) fields that change when `hooks` are added.
 
     The hooks are appended to the given pool or cluster, or to the top level if neither is given. Raises ValueError.
@@ -189,7 +189,7 @@ def _of_cluster(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, A
     )
 
 
-def phases_of(site: Any, hook: Hook) -> list[Phase]:
+def phases_of(site: SiteKeys, hook: Hook) -> list[Phase]:
     """Return the phases that list a hook's function, container or template, under any name."""
     code = hook.python, hook.container, hook.template_ref
     return [

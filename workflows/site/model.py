@@ -13,8 +13,9 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 from guards.shared.canary import parse_canary
 from guards.shared.hooks import Phase
 from guards.shared.text import described
+from workflows.site.check_levels import checks_of, require_valid_checks
 from workflows.site.check_mistakes import lost_negations
-from workflows.site.checks import FOR_EXPORT, checks_of, require_valid_checks
+from workflows.site.checks import FOR_EXPORT
 from workflows.site.cluster_parameters import asked_parameters, canary_of, own_parameters
 from workflows.site.clusters import Cluster, Defaults, Pool
 from workflows.site.config_file import SiteError as SiteError
@@ -28,8 +29,7 @@ from workflows.site.patch_source import PatchSource, PatchSources
 from workflows.site.providers import require_providers_fit, require_supported_image_factory
 from workflows.site.run_values import OF_THE_SITE
 from workflows.site.shorthand import written_out
-from workflows.site.storage import require_no_overlap
-from workflows.site.storage_expansion import storage_hooks
+from workflows.site.storage_expansion import require_no_overlap, storage_hooks
 from workflows.site.volume_levels import require_valid_volumes
 from workflows.yamls.mistakes import mistakes
 

@@ -73,21 +73,3 @@ StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator
 ClusterStorageList = Annotated[
     StorageList, BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Storage, ...] | None)
 ]
-
-
-def entries_of(site: Any, cluster: Any) -> tuple[Entry, ...]:
-    """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
-    entries = (each.spec() for each in (*site.storage, *cluster.storage))
-    return tuple({entry.name: entry for entry in entries}.values()) if site.enforces(cluster) else ()
-
-
-def require_no_overlap(site: Any) -> None:
-    """Raise ValueError if two entries of a cluster cover the same data: they could disagree about its disks."""
-    for cluster in site.clusters:
-        entries = entries_of(site, cluster)
-        everywhere = {entry.kind for entry in entries if not entry.namespace}
-        if twin := next((entry for entry in entries if entry.namespace and entry.kind in everywhere), None):
-            raise ValueError(
-                f"cluster {cluster.name}: storage lists {twin.kind} for all namespaces and for {twin.namespace}; "
-                "give each entry a namespace, or keep one"
-            )

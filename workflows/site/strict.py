@@ -5,7 +5,7 @@ from guards.parameters import Scope
 from guards.shared.canary import parse_canary, pool_key
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from guards.shared.strict import HeldPools
-from workflows.site.checks import checks_of
+from workflows.site.check_levels import checks_of
 from workflows.site.clusters import Cluster
 from workflows.site.model import Site
 

@@ -15,7 +15,7 @@ from tests.system.cluster.gate.lab import CLUSTER, ENDED
 from tests.system.cluster.management import Management, Object, Run, wait_for
 from workflows import Site, workflow_template
 from workflows.manifests import hooks
-from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import entries_of
 
 RBAC = "rbac.authorization.k8s.io"
 

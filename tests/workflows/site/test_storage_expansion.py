@@ -18,7 +18,7 @@ from workflows.manifests import checks
 from workflows.manifests.run_defaults import site_values
 from workflows.plan.markdown import markdown
 from workflows.plan.screen import screen
-from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import entries_of
 
 ROOK, POSTGRES = {"kind": "rook", "disks": "wiped"}, {"kind": "cloudnativepg", "disks": "wiped"}
 EVERY = [{"kind": str(kind), "disks": str(disks)} for kind in StorageKind for disks in Disks]

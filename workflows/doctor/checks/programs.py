@@ -11,7 +11,7 @@ from workflows.doctor.kinds import DEPLOYMENT, EVENT_SOURCE, EVERYWHERE
 from workflows.doctor.rows import Row, bad, good, too_old, unknown
 from workflows.holding.deployments import Version, container_of, dotted, version_of
 from workflows.live.feature_gates import IN_PLACE, UNDRAINED, enables
-from workflows.site.storage import entries_of
+from workflows.site.storage_expansion import entries_of
 
 CAPI = "cluster-api-controller"
 ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))
