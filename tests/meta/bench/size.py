@@ -47,7 +47,8 @@ def measured(machines: int, what: str, delay: float = 0) -> dict:
     with closing(Workload(nodes)) as workload:
         workload.delay = delay
         command = [sys.executable, "-m", "tests.meta.bench.large_cluster", str(machines), what]
-        return json.loads(subprocess.check_output(command, input=workload.kubeconfig(), cwd=ROOT))
+        output = subprocess.check_output(command, input=workload.kubeconfig(), cwd=ROOT)
+    return json.loads(output.splitlines()[-1])  # a run prints its log first
 
 
 def workflow_room() -> Iterator[Row]:
