@@ -205,6 +205,7 @@ def _probes(text: str) -> str:
 Waivers = Annotated[
     tuple[Annotated[str, AfterValidator(valid_waiver)], ...], BeforeValidator(lambda value: _names(value or ()))
 ]
+HooksText = Annotated[str, AfterValidator(_hooks)]
 CanaryText = Annotated[str, AfterValidator(_canary)]
 Name = Annotated[str, AfterValidator(_name)]
 ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
@@ -349,7 +350,7 @@ class Parameters(BaseModel):
     checks: Annotated[str, AfterValidator(_checks)] = _knob(
         "", description="Enforce mode: health checks, as JSON.", json_schema_extra={"own": True}
     )
-    hooks: Annotated[str, AfterValidator(_hooks)] = _knob(
+    hooks: HooksText = _knob(
         "", description="Enforce mode: the names of hooks, as JSON by pool and phase.", json_schema_extra={"own": True}
     )
     storage: Annotated[str, AfterValidator(_storage)] = _knob(

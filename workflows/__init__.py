@@ -28,24 +28,33 @@ if TYPE_CHECKING:
         submit,
         wait,
     )
+    from workflows.library.simulation.checks import evaluate_check
+    from workflows.library.simulation.faults import Fault
+    from workflows.library.simulation.results import HookCall, Moment, SimulatedRun
+    from workflows.library.simulation.run import simulate
     from workflows.sensor import trigger
     from workflows.site import Hook, Site, SiteError, Storage
     from workflows.template import build as workflow_template
 
 __all__ = [
     "DrillResult",
+    "Fault",
     "Hook",
+    "HookCall",
     "HookResult",
     "MaybeSubmitted",
+    "Moment",
     "Run",
     "RunError",
     "RunResult",
+    "SimulatedRun",
     "Site",
     "SiteError",
     "StillRunning",
     "Storage",
     "connect_cluster",
     "drill",
+    "evaluate_check",
     "export",
     "hera_backstop",
     "hera_workflow",
@@ -54,6 +63,7 @@ __all__ = [
     "pod_settings",
     "rollout",
     "run_hook",
+    "simulate",
     "step",
     "submit",
     "trigger",
@@ -63,18 +73,23 @@ __all__ = [
 
 _PLACES = {
     "DrillResult": ("workflows.library.drill", "DrillResult"),
+    "Fault": ("workflows.library.simulation.faults", "Fault"),
     "Hook": ("workflows.site", "Hook"),
+    "HookCall": ("workflows.library.simulation.results", "HookCall"),
     "HookResult": ("workflows.library.hook_runs", "HookResult"),
     "MaybeSubmitted": ("workflows.library.runs", "MaybeSubmitted"),
+    "Moment": ("workflows.library.simulation.results", "Moment"),
     "Run": ("workflows.library.runs", "Run"),
     "RunError": ("workflows.library.runs", "RunError"),
     "RunResult": ("workflows.library.runs", "RunResult"),
+    "SimulatedRun": ("workflows.library.simulation.results", "SimulatedRun"),
     "Site": ("workflows.site", "Site"),
     "SiteError": ("workflows.site", "SiteError"),
     "StillRunning": ("workflows.library.runs", "StillRunning"),
     "Storage": ("workflows.site", "Storage"),
     "connect_cluster": ("workflows.library.runs", "connect_cluster"),
     "drill": ("workflows.library.drill", "drill"),
+    "evaluate_check": ("workflows.library.simulation.checks", "evaluate_check"),
     "export": ("workflows.exporter.files", "export"),
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),
@@ -83,6 +98,7 @@ _PLACES = {
     "pod_settings": ("workflows.library.own_workflows", "pod_settings"),
     "rollout": ("workflows.library.own_workflows", "rollout"),
     "run_hook": ("workflows.library.hook_runs", "run_hook"),
+    "simulate": ("workflows.library.simulation.run", "simulate"),
     "step": ("workflows.library.objects", "step"),
     "submit": ("workflows.library.runs", "submit"),
     "trigger": ("workflows.sensor", "trigger"),

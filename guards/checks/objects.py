@@ -1,15 +1,29 @@
 """Evaluate an expression over the objects of a cluster, one page in memory at a time."""
 
+from collections.abc import Callable
+from datetime import datetime
+from typing import Protocol, TypeVar
+
 from guards.checks.expression import Expression
 from guards.checks.outcome import Outcome, State, counted
 from guards.kube.access import Kind
-from guards.kube.api.client import Client
 from guards.kube.api.transport import TooLarge
 from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
+T = TypeVar("T")
+
+
+class Reader(Protocol):
+    """The part of an API client that a check uses."""
+
+    def now(self) -> datetime: ...
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object: ...
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
 
 
 def kind_of(check: ObjectCheck) -> Kind:
@@ -17,7 +31,7 @@ def kind_of(check: ObjectCheck) -> Kind:
     return Kind(check.kind, group, check.resource, (version,))
 
 
-def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespace: str) -> Outcome:
+def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespace: str) -> Outcome:
     """Return a passing outcome if all Kubernetes objects that the check selects satisfy the CEL expression.
 
     Raise KubeError if they cannot be read.
@@ -47,7 +61,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Client, namespa
     return Outcome(State.PASSING, results[0][1] if len(results) == 1 else f"all {len(results)} {check.kind} objects")
 
 
-def _empty(check: ObjectCheck, client: Client, namespace: str) -> Outcome:
+def _empty(check: ObjectCheck, client: Reader, namespace: str) -> Outcome:
     """Return the outcome of a health check that matches no objects.
 
     The check passes only if it sets `allowEmpty` and its namespace exists.

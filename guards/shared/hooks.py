@@ -98,7 +98,7 @@ def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mappi
     return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
 
 
-def _decoded(call: str) -> dict[str, dict[str, str]]:
+def decode_call(call: str) -> dict[str, dict[str, str]]:
     try:
         return _CALLS.validate_json(base64.b64decode(call))
     except ValueError:
@@ -107,12 +107,12 @@ def _decoded(call: str) -> dict[str, dict[str, str]]:
 
 def names_in_call(call: str) -> tuple[str, ...]:
     """Return the hook names in a result of `encode_call`. Empty for any other input."""
-    return tuple(_decoded(call))
+    return tuple(decode_call(call))
 
 
 def values_in_call(call: str) -> dict[str, str]:
     """Return the first hook's values in a result of `encode_call`, for those that all share, such as `run`."""
-    return next(iter(_decoded(call).values()), {})
+    return next(iter(decode_call(call).values()), {})
 
 
 def pool_name(key: str) -> str:

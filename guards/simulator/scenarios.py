@@ -10,6 +10,7 @@ from guards.simulator.community_faults import WITH_COMMUNITY
 from guards.simulator.fault import Stage
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
+from guards.simulator.volume import Volume
 from guards.simulator.world import World
 
 CLUSTER = "homelab"
@@ -110,6 +111,10 @@ def _slow_nodes(world: Simulation) -> None:
         roll_faults.ready_after(12 * MINUTE, Stage(world, pool))
 
 
+def _rebuilding(stage: Stage) -> None:
+    stage.world.volume = Volume(stage.world, stage.pool, 30 * MINUTE)
+
+
 def _paused(world: World) -> None:
     world.change(WORKERS, config=f"{WORKERS}-2")
     faults.pause(world, "MachineDeployment", WORKERS)
@@ -142,6 +147,7 @@ ALL = (
         partial(_ready_after, 5 * MINUTE),
     ),
     Scenario("slow-nodes", "a Kubernetes upgrade; each new Node takes 12 min to be Ready", Exit.REFUSED, _slow_nodes),
+    Scenario("storage-rebuild", "a volume takes 30 min to rebuild after each wipe", Exit.DONE, _workers(_rebuilding)),
     Scenario(
         "second-failure", "another worker dies while one is being replaced", Exit.REFUSED,
         _workers(roll_faults.second_failure),

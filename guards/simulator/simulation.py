@@ -27,6 +27,7 @@ from guards.simulator.records import MachineRecord, Record
 from guards.simulator.render import render
 from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.stored import Stored, render_stored
+from guards.simulator.volume import Volume
 from guards.simulator.wire import api_version
 from guards.simulator.world import World
 
@@ -78,6 +79,9 @@ class Simulation(World):
         """Number of API requests so far, excluding discovery, which the real client caches."""
         self.boot_id = "management"
         """The boot ID of the host on which the next pod runs."""
+        self.lag = 0.0
+        """The seconds by which each wait ends late. A step then sees several changes in one poll."""
+        self.volume: Volume | None = None
         self._watched: dict[str, Kind] = {}
         self._wire: dict[str, tuple[int, Object]] = {}
         super().__init__(**world)
@@ -98,6 +102,8 @@ class Simulation(World):
     def wait(self, seconds: float) -> frozenset[Kind]:
         """Advance the simulation by up to `seconds`. Return early with the watched kinds that changed."""
         self.advance(seconds, lambda: self.reachable and not self.changed.isdisjoint(self._watched))
+        if self.lag:
+            self.advance(self.lag)
         if not self.reachable:
             return frozenset()
         woken = frozenset(kind for name, kind in self._watched.items() if name in self.changed)
@@ -183,6 +189,14 @@ class Simulation(World):
         for kind in kinds:
             self._enter("watch", kind, namespace)
             self._watched[kind.name] = kind
+
+    def objects(self) -> tuple[Object, ...]:
+        """Return the objects in the Cluster's namespace, without making a request."""
+        objects = []
+        for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
+            version = wire_community.VERSION if kind in self.at_v1beta1 else ""
+            objects += [self._object_at(record, version) for record in self.all(kind)]
+        return tuple(objects)
 
     # Argo
 

@@ -18,7 +18,9 @@ _WIDTH = 100
 def python_api(page: str) -> str:
     """Return the page with the part after the MARKER comment regenerated from docstrings."""
     workflows, guards = import_module("workflows"), import_module("guards")
-    of_workflows = _public(workflows, "Site.load", "Site.with_hooks")
+    of_workflows = _public(
+        workflows, "Site.load", "Site.with_hooks", "Fault.never_boots", "Fault.power_off", "Fault.failing_check"
+    )
     of_workflows["Exported"] = import_module("workflows.exporter").Exported
     of_guards = _public(guards, "Cluster.connect", "Cluster.from_objects", "Cluster.machines", "Result.raise_if_failed")
     text = page[: page.index(MARKER)] + MARKER
@@ -55,7 +57,7 @@ def _entry(name: str, value: Any) -> str:
         parts = [text, "\n".join(_attributes(node))]
     else:
         parts = [text, *([f"Subclass of `{value.__base__.__name__}`."] if issubclass(value, Exception) else [])]
-    return "\n\n".join([f"### `{name}`", *parts])
+    return "\n\n".join([f"### `{name}`", *filter(None, parts)])
 
 
 def _signature(name: str, node: ast.FunctionDef) -> str:

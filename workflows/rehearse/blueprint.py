@@ -5,14 +5,14 @@ It contains no machine names, addresses or Secrets, so the `--snapshot` file can
 
 import re
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any
 
 from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
 
 from guards.core.rollout.rules.strategy import resolve
-from guards.parameters import DEFAULT_REMEDIATIONS, CanaryText, Scope
+from guards.parameters import DEFAULT_REMEDIATIONS, CanaryText, HooksText, Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode
 from guards.shared.durations import format_duration, parse_duration
@@ -20,6 +20,7 @@ from guards.simulator.founding import INITIAL
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
+from guards.simulator.world import START
 from workflows.site import Cluster, Site
 from workflows.site.forms import FORMS, OBJECT_NAME, Part, Provider, Version
 from workflows.site.run_values import OF_THE_SITE, RunValues
@@ -99,7 +100,11 @@ class Blueprint(Part):
     canary: CanaryText | None = None
     """The soak times and approval stops for enforce mode, in the format of the run parameter `canary`."""
     checks: tuple[str, ...] | None = Field(default=None, strict=False)
-    """The names of the health checks configured for enforce mode. They are not simulated."""
+    """The names of the health checks configured for enforce mode. They are assumed to pass."""
+    stable_for: dict[str, Duration] | None = None
+    """The `stableFor` of each of those checks."""
+    hooks: HooksText | None = None
+    """The names of the hooks, in the format of the run parameter `hooks`. They are assumed to succeed."""
     windows: str | None = None
     """The maintenance windows for enforce mode, in the format of the run parameter `windows`.
 
@@ -124,7 +129,9 @@ class Blueprint(Part):
         if values.get("enforce") == "true":
             workers.sort(key=lambda pool: ([*order, pool.name].index(pool.name), pool.name))
             update |= {"enforce": True, "workers": tuple(workers), "canary": values.get("canary") or None}
-            update["checks"] = tuple(map(str, decode(values.get("checks", "")))) or None
+            checks = {check.key: timedelta(seconds=check.stable_seconds) for check in decode(values.get("checks", ""))}
+            update |= {"checks": tuple(checks) or None, "stable_for": checks or None}
+            update["hooks"] = values.get("hooks") or None
             update["windows"] = values.get("windows") or None
         return self.model_copy(update=update)
 
@@ -141,8 +148,15 @@ class Blueprint(Part):
         workers = [pool_key(Scope.WORKERS, pool.name) for pool in self.workers if pool.exempt]
         return ",".join([Scope.CONTROL_PLANE, *workers] if self.control_plane.exempt else workers)
 
-    def simulation(
-        self, seed: int, api: str, *, remediator: bool, enforce: bool = False, provider: str = SIDEROLABS
+    def simulation(  # noqa: PLR0913 - those of the simulator
+        self,
+        seed: int,
+        api: str,
+        *,
+        remediator: bool,
+        enforce: bool = False,
+        provider: str = SIDEROLABS,
+        start: datetime = START,
     ) -> Simulation:
         """Return a new simulation of this cluster in its initial state."""
         paces = {pool.name: METAL.scaled(*map(_seconds, (pool.starting, pool.deleting))) for pool in self.pools}
@@ -150,7 +164,7 @@ class Blueprint(Part):
             seed=seed, api=api, remediator=remediator, cluster=self.cluster, namespace=self.namespace,
             control_plane=self.control_plane.name, control_planes=self.control_plane.replicas,
             workers={pool.name: pool.replicas for pool in self.workers}, paces=paces, version=self.version,
-            enforce=enforce, provider=provider,
+            enforce=enforce, provider=provider, start=start,
         )  # fmt: skip
         for pool in self.pools:
             record = found.pool(pool.name)
@@ -176,17 +190,17 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
     """Return the description of a cluster to simulate, built from the config file, and the pool sizes that had to be
     assumed.
     """
-    described, workers = cluster.control_plane, cluster.workers
+    described, workers = cluster.control_plane, worker_sizes(cluster)
     control_plane = (
         Pool(name=described.name, replicas=described.replicas or EXAMPLE_SIZE)
         if described
         else Pool(name=f"{cluster.name}-cp")
     )
-    pools = [Pool(name=apart(pool.name, control_plane), replicas=pool.replicas or EXAMPLE_SIZE) for pool in workers]
+    pools = [Pool(name=apart(name, control_plane), replicas=size or EXAMPLE_SIZE) for name, size in workers.items()]
     assumed = [f"{EXAMPLE_SIZE} control-plane machines"] if not (described and described.replicas) else []
-    assumed += [f"{EXAMPLE_SIZE} machines in {pool.name}" for pool in workers if not pool.replicas]
-    if not workers:
-        pools = [Pool(name=f"{cluster.name}-workers")]
+    if cluster.workers or len(workers) > 1:
+        assumed += [f"{EXAMPLE_SIZE} machines in {name}" for name, size in workers.items() if not size]
+    else:
         assumed.append(f"{EXAMPLE_SIZE} workers")
     blueprint = Blueprint(
         cluster=cluster.name,
@@ -196,6 +210,17 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
         workers=tuple(pools),
     ).with_values(defaults_of(site, cluster.namespace, cluster.name))
     return blueprint, tuple(assumed)
+
+
+def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
+    """Return the size, if known, of each worker pool that the config file names. If it names none, one is assumed."""
+    sizes: dict[str, int | None] = dict.fromkeys(cluster.worker_order or ())
+    sizes |= {pool.name: pool.replicas for pool in cluster.workers}
+    sizes = sizes or {f"{cluster.name}-workers": None}
+    for key in cluster.exempt.keys:
+        if key != Scope.CONTROL_PLANE:
+            sizes.setdefault(key.partition("/")[2], None)
+    return sizes
 
 
 def defaults_of(site: Site, namespace: str, cluster: str) -> dict[str, str]:

@@ -100,6 +100,8 @@ def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
         yield "  A real run would print these commands to pause the rollout:", ""
         yield from ((f"    {command}", "cyan") for command in brake)
     yield from _wrapped(f"  Most machines down at once: {_worst(rehearsal)}", "bold", width)
+    if copies := rehearsal.copies:
+        yield f"  Fewest copies of the data: {copies}", "bold" if copies.fewest else "bold red"
     yield f"  Full log: {program.name()} rehearse {rehearsal.again} --log", "dim"
 
 

@@ -1,5 +1,7 @@
 """The `capi-rollout rehearse` command: it simulates a rollout, prints the result and sets the exit code."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -35,8 +37,8 @@ your own cluster:
   capi-rollout rehearse --snapshot homelab.yaml --only gpu --workers-timeout 2h"""
 
 NOT_SIMULATED = (
-    "Checks, preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
-    "even if you have configured them. Hooks do not run."
+    "Preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
+    "even if you have configured them."
 )
 STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
 
@@ -116,43 +118,68 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     Exits with the code of the simulated run, including 3 if preflight refuses your configuration.
     """
     from workflows.rehearse.own import Settings, commit_play, example_play
-    from workflows.rehearse.play import perform
-    from workflows.rehearse.show import show
     from workflows.rehearse.source import Source
 
-    source, given = Source(which, from_cluster, snapshot), which.given
-    of_own = source.given or save or fault or only or "clusterName" in given
-    if compare and (log or enforce is not None or output is not Output.TABLE):
-        raise Problem(Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce")
+    source = Source(which, from_cluster, snapshot)
+    users_cluster = any((source.given, save, fault, only, "clusterName" in which.given))
+    modes = _modes(compare=compare, enforce=enforce, formatted=log or output is not Output.TABLE)
     if not from_cluster:
         warn(no_effect("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context))
-    if scenario is None and not (of_own or compare or enforce is not None):
-        warn(no_effect("on the list of scenarios", log=log, seed=seed, **as_flags(given)))
-        return _list(output)
-    if scenario is not None and of_own:
-        instead = f"use --fault {scenario}" if scenario in _faults() else f"omit {scenario}"
-        raise Problem(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
-    checked({"clusterName": "any"} | given)
-    modes = [
-        {} if mode is None else {"enforce": str(mode).lower()} for mode in ((False, True) if compare else (enforce,))
-    ]
-    settings = [Settings(given | mode, seed, api) for mode in modes]
-    try:
-        if scenario is not None:
-            plays = [example_play(scenario, each) for each in settings]
-        else:
+    if scenario is None and not users_cluster and not any(modes):
+        warn(no_effect("on the list of scenarios", log=log, seed=seed, **as_flags(which.given)))
+        _list(output)
+        return
+    if scenario is not None and users_cluster:
+        raise _only_for_the_example(scenario)
+    checked({"clusterName": "any"} | which.given)
+
+    runs = [Settings(which.given | mode, seed, api) for mode in modes]
+    with _usage_errors(users_cluster=users_cluster):
+        if scenario is None:
             cluster = _blueprint(source, save)
-            plays = [commit_play(cluster, fault or [], only, each, source.typed) for each in settings]
-        if compare:
-            raise typer.Exit(_compare(*plays))
-        rehearsal = perform(plays[0])
+            plays = [commit_play(cluster, fault or [], only, settings, source.typed) for settings in runs]
+        else:
+            plays = [example_play(scenario, settings) for settings in runs]
+        if log and users_cluster:
+            say(NOT_SIMULATED)
+        exit_code = _compare(*plays) if compare else _show(plays[0], output, log=log)
+    raise typer.Exit(exit_code)
+
+
+def _modes(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict[str, str]]:
+    """Return the parameter that sets the mode of each run to simulate. It is absent if the cluster's mode applies."""
+    if compare and (formatted or enforce is not None):
+        raise Problem(Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce")
+    if compare:
+        return [{"enforce": "false"}, {"enforce": "true"}]
+    if enforce is None:
+        return [{}]
+    return [{"enforce": str(enforce).lower()}]
+
+
+def _only_for_the_example(scenario: str) -> Problem:
+    instead = f"use --fault {scenario}" if scenario in _faults() else f"omit {scenario}"
+    return Problem(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
+
+
+@contextmanager
+def _usage_errors(*, users_cluster: bool) -> Iterator[None]:
+    """Report an unusable scenario, fault or pool with the command that lists the choices."""
+    try:
+        yield
     except ValueError as error:
-        choices = "capi-rollout rehearse --help" if of_own else "capi-rollout rehearse"
+        choices = "capi-rollout rehearse --help" if users_cluster else "capi-rollout rehearse"
         raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: {choices}") from error
-    if log and of_own:
-        say(NOT_SIMULATED)
+
+
+def _show(play: "Play", output: Output, *, log: bool) -> int:
+    """Simulate one run, print it, and return its exit code."""
+    from workflows.rehearse.play import perform
+    from workflows.rehearse.show import show
+
+    rehearsal = perform(play)
     show(rehearsal, output.value, log=log)
-    raise typer.Exit(rehearsal.exit)
+    return rehearsal.exit
 
 
 def _compare(watch: "Play", enforce: "Play") -> int:

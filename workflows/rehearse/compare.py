@@ -65,6 +65,8 @@ def _lines(watch: Side, enforce: Side) -> Iterator[str]:
     for label, scope in PEAKS.items():
         total = sum(scope in ("", slot.scope) for slot in watch.frames[0].slots)
         yield _row(label, [f"{worst(side.frames, scope)[0]} of {total}" for side in sides])
+    if enforce.run.copies:
+        yield _row("Fewest copies of the data", [str(watch.run.copies), f"{enforce.run.copies}, with a health check"])
     yield _row("Workflow", [_result(side.run) for side in sides])
     for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
         if side.run.exit:

@@ -2,16 +2,21 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
+from guards.shared.check_specs import encode
+from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from guards.shared.text import did_you_mean
 from guards.simulator.catalogue import FAULTS
 from guards.simulator.fault import Fault, Stage, newcomer
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import KUBEADM, SIDEROLABS
+from guards.simulator.world import START
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
 from workflows.rehearse.play import Play, acts, flags, run_parameters, scenario_play
+from workflows.rehearse.surroundings import simulated_check
 
 EXAMPLE = Blueprint(
     cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
@@ -76,13 +81,26 @@ def commit_play(
     sizes = ", ".join(f"{pool.name} ({pool.replicas}{', exempt' if pool.exempt else ''})" for pool in reversed(pools))
     wrong = "".join(f"; {each.fault.story} ({each.pool.name})" for each in struck)
     summary = f"a commit replaces {sizes}{wrong}{_other_parameters(blueprint, struck, given)}"
-    if blueprint.checks and given.get("enforce") != "false":
-        summary += f"; assuming that the health checks pass at once, without stableFor ({', '.join(blueprint.checks)})"
-    if blueprint.windows and given.get("enforce") != "false":
-        summary += f"; ignoring the maintenance windows ({blueprint.windows}), which `plan` checks"
+    if given.get("enforce") != "false":
+        summary += _assumptions(blueprint)
     chosen = [f"--only {only}"] if only else []
     typed = " ".join((*source, *chosen, *(f"--fault {fault}" for fault in faults), *flags(given)))
     return Play(blueprint.cluster, summary, typed, settings.seed, *_staged(blueprint, struck, pools, settings))
+
+
+def _assumptions(blueprint: Blueprint) -> str:
+    """Return the clauses that name what a rehearsal in enforce mode leaves out."""
+    text = ""
+    if blueprint.hooks:
+        names: list[str] = []
+        for phase in Phase:
+            names += hooks_of(blueprint.hooks, phase, parse_hooks(blueprint.hooks))
+        text += f"; assuming that the hooks succeed, without executing them ({', '.join(dict.fromkeys(names))})"
+    if blueprint.checks:
+        text += f"; assuming that the health checks pass at once ({', '.join(blueprint.checks)})"
+    if blueprint.windows:
+        text += f"; ignoring the maintenance windows ({blueprint.windows}), which `plan` checks"
+    return text
 
 
 def _struck(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Struck:
@@ -133,18 +151,33 @@ def _staged(
     faults.
     """
     parameters = run_parameters(_parameters(blueprint, struck, settings.given))
-    world = blueprint.simulation(
-        settings.seed,
-        settings.api,
-        remediator=acts(parameters),
-        enforce=parameters.enforce,
-        provider=parameters.control_plane_provider,
-    )
-    for pool in pools:
-        world.change(pool.name, version=_next_patch(blueprint.version))
+    world = committed(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
     for each in struck:
         each.fault.strike(Stage(world, world.pool(each.pool.name), parameters.stuck_after.total_seconds()))
     return world, parameters
+
+
+def committed(  # noqa: PLR0913 - the simulator's options
+    blueprint: Blueprint,
+    pools: Sequence[Pool],
+    parameters: Parameters,
+    *,
+    seed: int = 0,
+    api: str = "v1beta2",
+    start: datetime = START,
+) -> Simulation:
+    """Return a simulation in which a commit has just upgraded `pools` to the next Kubernetes patch release."""
+    world = blueprint.simulation(
+        seed,
+        api,
+        remediator=acts(parameters),
+        enforce=parameters.enforce,
+        provider=parameters.control_plane_provider,
+        start=start,
+    )
+    for pool in pools:
+        world.change(pool.name, version=_next_patch(blueprint.version))
+    return world
 
 
 def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> dict[str, str]:
@@ -164,6 +197,9 @@ def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[s
         found["canary"] = blueprint.canary
     if blueprint.exempt:
         found["exempt"] = blueprint.exempt
+    stable_for = blueprint.stable_for or {}
+    found["checks"] = encode(simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ())
+    found["hooks"] = blueprint.hooks or ""
     found.pop("requiredConditions", None)  # the controllers that set them are not simulated
     for fault, pool in ((each.fault, each.pool) for each in struck):
         if fault.remediates and found.get("maxRemediations", "0") == "0":

@@ -4,24 +4,18 @@ It needs no cluster. The same scenario and seed give the same timeline, byte for
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
-from typing import Any
+from dataclasses import dataclass
+from datetime import timedelta
 
-from guards.core.history import Event
-from guards.core.verdict import Decision, Result
-from guards.exits import Exit
-from guards.kube.argo.suspensions import node_for
-from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import SCOPES, Parameters
-from guards.shared import sentences
-from guards.shared.text import did_you_mean, printable
+from guards.shared.check_specs import encode
+from guards.shared.text import did_you_mean
 from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
-from guards.simulator.talos import SimulatedTalos
-from guards.steps import Environment, run_step
-from workflows.rehearse.rehearsal import Line, Rehearsal, Worst
+from workflows.rehearse.rehearsal import Copies, Rehearsal, Worst
 from workflows.rehearse.slots import Film
+from workflows.rehearse.surroundings import Surroundings, simulated_check
+from workflows.rehearse.workflow import Workflow
 
 RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
 """The simulated Workflow's name, namespace and UID.
@@ -29,7 +23,7 @@ RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflo
 A run needs them to hold the Lease, which it must do to remediate or grant permits.
 """
 NODE = "management-1"
-APPROVED_AFTER = timedelta(minutes=5)
+STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +52,8 @@ def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) 
     scenario = SCENARIOS[name]
     parameters = run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
     simulation = scenario.simulation(seed, api, remediator=acts(parameters), enforce=parameters.enforce)
+    if simulation.volume and parameters.enforce:
+        parameters = parameters.model_copy(update={"checks": encode([STORAGE_CHECK])})
     typed = " ".join((name, *flags(overrides)))
     return Play(name, scenario.summary, typed, seed, simulation, parameters)
 
@@ -66,9 +62,10 @@ def run_parameters(given: Mapping[str, str]) -> Parameters:
     """Validate and return the run parameters for a simulated run.
 
     If the run remediates or grants permits, a made-up Workflow name and UID are added, which it needs to hold the
-    Lease. Hooks are dropped, because they are not simulated.
+    Lease. Watch mode has neither hooks nor checks.
     """
-    given = {name: value for name, value in given.items() if name not in ("hooks", "storage")}
+    if given.get("enforce") != "true":
+        given = {name: value for name, value in given.items() if name not in ("hooks", "checks", "storage")}
     parameters = Parameters.model_validate(given)
     if acts(parameters) or parameters.enforce:
         return Parameters.model_validate({"nodeName": NODE, **RUN, **given})
@@ -84,10 +81,10 @@ def perform(play: Play) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
     simulation = play.simulation
     began = simulation.engine.seconds
-    transcript = _Transcript(simulation.now(), [])
     tally, film = _tally(simulation), Film(simulation)
-    talos = SimulatedTalos(simulation) if acts(play.parameters) else None
-    decision, result = _steps(Environment(simulation, simulation, transcript, talos), play.parameters)
+    workflow = Workflow(Surroundings(simulation), play.parameters)
+    result = workflow.run()
+    volume = simulation.volume
     return Rehearsal(
         scenario=play.name,
         summary=play.summary,
@@ -96,81 +93,17 @@ def perform(play: Play) -> Rehearsal:
         api=simulation.api,
         enforce=play.parameters.enforce,
         exit=int(result.exit),
-        decision=decision,
+        decision=workflow.decision,
         sentence=result.sentence,
         reason=result.reason,
         commands=result.commands,
         simulated_seconds=int(simulation.engine.seconds - began),
         requests=simulation.requests,
         worst={scope: Worst(deleting=d, not_ready=n, down=w) for scope, (d, n, w) in tally.items()},
-        lines=transcript.lines,
+        lines=workflow.lines,
+        copies=Copies(fewest=volume.fewest, wanted=volume.wanted) if volume else None,
         frames=film.frames(),
     )
-
-
-class _Transcript(Journal):
-    """A journal that records the steps' log lines instead of printing them."""
-
-    def __init__(self, start: datetime, lines: list[Line], step: str = "") -> None:
-        super().__init__()
-        self.lines, self.step, self.start = lines, step, start
-
-    def _emit(self, now: datetime, text: str, event: Event | None) -> None:
-        elapsed = int((now - self.start).total_seconds())
-        self.lines.append(Line(at=now, elapsed=elapsed, step=self.step, text=printable(text, LINE_LIMIT), event=event))
-
-
-def _steps(world: Environment, parameters: Parameters) -> tuple[str, Result]:
-    """Run the simulated workflow to its end, and return the preflight decision and the final result.
-
-    If the run is suspended, simulated time advances to the end of the suspension and the steps start again. Each
-    approval request is granted after APPROVED_AFTER.
-    """
-    assert isinstance(world.cluster, Simulation)
-    resumed: list[dict[str, Any]] = []
-    while True:
-        decision, result = _round(world, parameters, resumed)
-        if result.suspension is None:
-            return decision, result
-        world.cluster.advance((result.resume_in or APPROVED_AFTER).total_seconds())
-        resumed.append(node_for(result.suspension, parameters.workflow_uid, "Succeeded"))
-        assert isinstance(world.journal, _Transcript)
-        journal = _Transcript(world.journal.start, world.journal.lines, "suspended")
-        journal.line(world.clock.now(), "the wait has ended" if result.resume_in else "a person approves (simulated)")
-
-
-def _round(world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> tuple[str, Result]:
-    """Run the steps `preflight`, `control-plane` and `workers` in order, as the WorkflowTemplate does.
-
-    Stop early if a step fails or suspends the run, or if preflight decides against a rollout.
-    """
-    result = _step("preflight", world, parameters, resumed)
-    decision = str(result.decision or "")
-    if result.exit != Exit.DONE or result.decision is not Decision.ROLL:
-        return decision, result
-    summaries = []
-    for scope in filter(parameters.covers, SCOPES):
-        result = _step(str(scope), world, parameters, resumed)
-        if result.exit != Exit.DONE or result.suspension:
-            return decision, result
-        summaries.append(result.sentence)
-    return decision, replace(result, sentence=sentences.success(summaries))
-
-
-def _step(verb: str, world: Environment, parameters: Parameters, resumed: list[dict[str, Any]]) -> Result:
-    """Run one simulated workflow step with its own log, as it would have in its own pod."""
-    assert isinstance(world.journal, _Transcript)
-    if parameters.workflow_uid:
-        assert isinstance(world.cluster, Simulation)
-        nodes = {"pod": _pod(verb)} | {f"wait-{number}": node for number, node in enumerate(resumed)}
-        world.cluster.put_workflow(parameters.workflow_name, parameters.workflow_uid, nodes=nodes)
-    journal = _Transcript(world.journal.start, world.journal.lines, verb)
-    return run_step(verb, replace(world, journal=journal), parameters)
-
-
-def _pod(step: str) -> dict[str, Any]:
-    """Return the Workflow status node of a running step."""
-    return {"type": "Pod", "templateName": step, "phase": "Running", "startedAt": "2026-01-05T00:00:00Z"}
 
 
 def flags(given: Mapping[str, str]) -> list[str]:

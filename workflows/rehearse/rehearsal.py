@@ -38,6 +38,16 @@ class Worst(_Model):
     """The largest number of machines that were really out of service at the same time."""
 
 
+class Copies(_Model):
+    """The fewest complete copies that a simulated volume had, and how many it should have."""
+
+    fewest: int
+    wanted: int
+
+    def __str__(self) -> str:
+        return f"{self.fewest} of {self.wanted}" + ("" if self.fewest else ": the data is lost")
+
+
 class Rehearsal(_Model):
     """The result of one simulated run."""
 
@@ -56,6 +66,7 @@ class Rehearsal(_Model):
     simulated_seconds: int
     requests: int
     worst: dict[str, Worst]
+    copies: Copies | None = None
     lines: list[Line]
     typed: str = Field(exclude=True)
     """The `rehearse` arguments that reproduce this run, without the seed."""

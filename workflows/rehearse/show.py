@@ -33,7 +33,12 @@ def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" 
 
 def timeline(rehearsal: Rehearsal) -> str:
     """The timeline as plain text, one line per change: elapsed time, step, text."""
-    return "".join(f"{_clock(line)}  {line.step:<13}  {line.text}\n" for line in rehearsal.lines) + _summary(rehearsal)
+    copies = f"fewest copies of the data: {rehearsal.copies}\n" if rehearsal.copies else ""
+    return log_text(rehearsal.lines) + copies + _summary(rehearsal)
+
+
+def log_text(lines: list[Line]) -> str:
+    return "".join(f"{_clock(line)}  {line.step:<13}  {line.text}\n" for line in lines)
 
 
 def _clock(line: Line) -> str:

@@ -83,7 +83,7 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     result = without_slot(workflow) or _failed_trials(workflow) or _of_steps(workflow, parameters)
     if result is None or result.exit is Exit.DONE:
         result = _added_step_failure(workflow) or result
-    return result and _with_after_rollout(workflow, result)
+    return result and with_after_rollout(workflow, result)
 
 
 def _failed_trials(workflow: Object) -> Result | None:
@@ -101,7 +101,7 @@ def _failed_trials(workflow: Object) -> Result | None:
     )
 
 
-def _with_after_rollout(workflow: Object, result: Result) -> Result:
+def with_after_rollout(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if an `afterRollout` hook failed or the hooks
     could not be started.
     """

@@ -21,10 +21,10 @@ from guards.parameters import RoundParameters
 from guards.runner.rounds import SILENCE, run_round
 from guards.shared.stages import Stage
 from tests.support.core.builders import NOON, parameters
-from tests.support.hooks.argo import Outputs
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import AFTER, BEFORE, END, hooks
 from tests.support.rollouts.watched import inputs
+from workflows.rehearse.rounds import Outputs
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:

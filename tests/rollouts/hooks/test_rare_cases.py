@@ -57,14 +57,14 @@ def test_run_fails_if_the_pod_that_displays_a_machines_replacement_in_argo_fails
     stage = "replace"
     lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._pod, []
 
-    def pod(self, parent, step, template, **given):
+    def pod(self, parent, step, template, place, **given):
         if given.get("stage") == stage and not done:
             done.append(1)
             node = self._node(parent, stage, "Pod", template)
             yield 2
             self._end(node, False, message="main: Error (exit code 1)")
             return None
-        return (yield from usual(self, parent, step, template, **given))
+        return (yield from usual(self, parent, step, template, place, **given))
 
     monkeypatch.setattr(HookedRun, "_pod", pod)
     run = lab.run(3 * HOUR, pollInterval="2m")

@@ -1,38 +1,25 @@
-"""A simulation of how Argo executes hooks and rounds (the Workflow steps shown for one machine's replacement).
+"""A simulated cluster whose runs have the rounds of `workflows.rehearse.rounds`, and hooks that record their calls."""
 
-The simulator's events drive it. The supervising step and the pods of the rounds run the real code. Hooks are fakes that
-record their calls.
-"""
-
-import base64
 import json
 import math
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import timedelta
 from functools import partial
-from io import StringIO
 
 from guards.core.verdict import Decision, Result
+from guards.kube.argo.nodes import position
 from guards.kube.argo.rounds import FULL
-from guards.kube.errors import NotFound
-from guards.output.journal import Journal
-from guards.parameters import RoundParameters
-from guards.runner.rounds import run_round
-from guards.shared.stages import FIELDS, NO_ROUND, SEPARATOR
+from guards.shared.hooks import Phase
 from guards.steps import Environment, run_step
 from tests.support.driver import retried
 from tests.support.rollouts.judge import Grant, available
 from tests.support.rollouts.lab import Lab
-from tests.support.rollouts.watched import WatchedRun, inputs
+from tests.support.rollouts.watched import WatchedRun
+from workflows.rehearse.rounds import Outputs, Process, Rounds
 
 START, BEFORE, AFTER, END = "beforeRollout", "beforeMachine", "afterMachine", "afterRollout"
 ALL = {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"], END: ["tidy"]}
-TEMPLATES = {START: "before-rollout", BEFORE: "before-machine", AFTER: "after-machine", END: "after-rollout"}
 ROUNDS_SPIN = "the rounds spin"
-
-Process = Generator[float, None, object]
-"""A simulated process: a generator that yields the number of seconds to sleep."""
 
 
 @dataclass
@@ -59,50 +46,16 @@ class Shown:
     stages: list[str] = field(default_factory=list)
 
 
-class Outputs(Journal):
-    def __init__(self) -> None:
-        super().__init__(StringIO())
-        self.values: dict[str, str] = {}
-
-    def outputs(self, values) -> None:
-        self.values |= values
-
-
-class StillWaiting(BaseException):
-    pass
-
-
-class OnePoll:
-    """A fake cluster and clock that let a per-machine Workflow pod poll once.
-
-    The pod cannot sleep in the simulation, so it is restarted for each poll.
-    """
-
-    def __init__(self, lab: "Hooked", step: dict) -> None:
-        self.lab, self.step, self.slept = lab, step, 0.0
-
-    def get(self, kind, namespace, name):
-        if (record := self.lab.find(kind.name, name)) is None:
-            raise NotFound(name)
-        return record.body | {"metadata": {"annotations": record.annotations, "resourceVersion": str(record.version)}}
-
-    def now(self):
-        return self.lab.now() + timedelta(seconds=self.slept)
-
-    def wait(self, seconds: float) -> None:
-        if self.step["phase"] == "Running":
-            raise StillWaiting
-        self.slept += seconds  # nothing changes any more, so the pod may wait for the silence
-        assert self.slept < 120, "the pod outlives its step"
-
-
-class HookedRun(WatchedRun):
+class HookedRun(Rounds, WatchedRun):
     cluster: "Hooked"
 
     def __init__(self, cluster: "Hooked", **parameters: str) -> None:
         super().__init__(cluster, **parameters)
         self.rounds: list[Shown] = []
-        self.stopped = False
+
+    @property
+    def latency(self) -> float:
+        return self.cluster.latency
 
     def shut_down(self) -> None:
         """Simulate `argo stop`: fail every running node, then run the exit handler."""
@@ -157,7 +110,7 @@ class HookedRun(WatchedRun):
         lab.around_write, lab.caller = flaky, None
         assert result.exit == 0, result.sentence
         if call := journal.values["call"]:
-            for seconds in self._hooks({"name": path, "id": ""}, END, call):
+            for seconds in self._hooks({"name": path, "id": ""}, Phase.AFTER_ROLLOUT, call):
                 lab.advance(seconds)
 
     def _scope(self, path: str, scope: str, *, waited: bool = False) -> Result:
@@ -173,105 +126,37 @@ class HookedRun(WatchedRun):
         return self._scope(f"{path}[2].continue", scope, waited=True) if result.decision is Decision.ROLL else result
 
     def _beside_rounds(self, group: dict, scope: str) -> Result:
-        step, rounds = self._node(group, "supervise", "Retry", scope, place=1), None
-        if self.cluster.has_rounds:
-            rounds = self._node(group, "rounds", "Steps", "rounds", place=1, id=group["id"], scope=scope)
-            self._drive(self._sequence(rounds, step, sequence=group["id"], scope=scope))
+        step = self._node(group, "supervise", "Retry", scope, place=1)
+        rounds = self._start_rounds(group, step, scope) if self.cluster.has_rounds else None
         result = self._at(f"{step['name']}(0)", scope)
         self._end(step, result.exit == 0)
-        until = self.cluster.seconds + 4000
-        while rounds and rounds["phase"] == "Running":
-            assert self.cluster.seconds < until, "the rounds never end"
-            self.cluster.advance(2)
+        if rounds:
+            self._await_rounds(rounds)
         return result
 
-    def _drive(self, process: Process) -> None:
-        if not self.stopped and (seconds := next(process, None)) is not None:
-            self.cluster.after(seconds, self._drive, process)
+    def _machine(self, parent: dict, step: dict, fields: dict[str, str], inputs: dict[str, str]) -> Process:
+        if position(parent)[-1] >= 60:
+            raise AssertionError(ROUNDS_SPIN)
+        self.rounds.append(shown := Shown(fields["machine"]))
+        following = yield from super()._machine(parent, step, fields, inputs)
+        shown.phase, shown.ended = "Succeeded" if following else "Failed", self.cluster.seconds
+        return following
 
-    def _sequence(self, rounds: dict, step: dict, **given: str) -> Process:
-        """Run the rounds as one long batch."""
-        following = ""
-        for position in range(1, 60):
-            if not following:
-                found = yield from self._pod(rounds, step, "next", place=position, round="0", **given)
-                following = (found or {}).get("round") or NO_ROUND
-            if following == NO_ROUND:
-                self._end(rounds, True)
-                return
-            one = self._node(rounds, "round", "Steps", "round", place=position)
-            found = dict(zip(FIELDS, following.split(SEPARATOR), strict=True))
-            following = yield from self._machine(one, step, found, given)
-            self._end(one, bool(following))
-        raise AssertionError(ROUNDS_SPIN)
+    def _pod(self, parent: dict, step: dict, template: str, place: int = 0, **inputs: str) -> Process:
+        if "stage" in inputs:
+            self.rounds[-1].stages.append(inputs["stage"])
+        return super()._pod(parent, step, template, place, **inputs)
 
-    def _machine(self, one: dict, step: dict, found: dict[str, str], given: dict[str, str]) -> Process:
-        """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""
-        node = self._node(one, "machine", "Steps", "machine", **found)
-        self.rounds.append(shown := Shown(found["machine"]))
-        outputs = found
-        for phases, stage in (((START, BEFORE), "replace"), ((AFTER,), "become-available")):
-            for phase in phases:
-                if (call := outputs.get(TEMPLATES[phase])) and not (yield from self._hooks(node, phase, call)):
-                    outputs = {}
-            if outputs and "round" not in outputs:
-                shown.stages.append(stage)
-                outputs = (yield from self._pod(node, step, "stage", round=found["number"], stage=stage, **given)) or {}
-        self._end(node, bool(outputs))
-        shown.phase, shown.ended = node["phase"], self.cluster.seconds
-        return outputs["round"] if outputs else ""
-
-    def _pod(self, parent: dict, step: dict, template: str, place: int = 0, **given: str) -> Process:
-        """Run one of the Workflow pods that follow a machine's replacement, and return its outputs, or None if it
-        fails.
-        """
-        lab, node = self.cluster, self._node(parent, given.get("stage", template), "Pod", template, place)
-        own = {"clusterName": "homelab", "workflowName": self.name, "workflowNamespace": "argo", "chained": "true"}
-        parameters = RoundParameters.model_validate(
-            own | {"clusterNamespace": "default", "workflowUid": self.name} | given
-        )
+    def _hook(self, group: dict, place: int, phase: Phase, name: str, values: dict[str, str]) -> Process:
+        lab, pod = self.cluster, self._node(group, f"{name}(0)", "Pod", phase.template_of(name), place)
         yield lab.latency / 2
-        began = lab.seconds
-        while True:
-            poll, journal = OnePoll(lab, step), Outputs()
-            try:
-                result = run_round(poll, poll, journal, parameters)
-                break
-            except StillWaiting:
-                yield min(max((lab.seconds - began) / 10, 2), 20)
-        yield poll.slept + lab.latency / 2
-        print(f"{lab.now():%T} {node['name']}: {result.sentence}")
-        self._end(node, result.exit == 0, outputs=inputs(**journal.values), message=result.sentence)
-        return None if result.exit else journal.values
-
-    def _hooks(self, parent: dict, phase: str, encoded: str) -> Process:
-        lab, results, ok = self.cluster, {}, True
-        node = self._node(parent, TEMPLATES[phase], "Steps", TEMPLATES[phase], call=encoded)
-        for place, (name, values) in enumerate(json.loads(base64.b64decode(encoded)).items()):
-            retry = self._node(node, name, "Retry", f"hook-{name}", place=place)
-            pod = self._node(node, f"{name}(0)", "Pod", f"hook-{name}", place=place)
-            yield lab.latency / 2
-            call = lab.begin(phase, name, values)
-            yield lab.seconds_of.get(phase, 2)
-            lab.finish(call)
-            yield lab.latency / 2
-            results[name] = lab.result_of(call) if phase == BEFORE else ""
-            self._end(pod, call.ok, message="" if call.ok else "main: Error (exit code 1)")
-            self._end(retry, call.ok)
-            if not (ok := call.ok or phase == END):
-                break
-        self._end(node, ok, **{"outputs": inputs(**results)} if ok else {})
-        return ok
-
-    def _node(self, parent: dict, step: str, kind: str, template: str, place: int = 0, **given: str) -> dict:
-        fields = {"id": str(len(self.nodes)), "boundaryID": parent["id"], "inputs": inputs(**given)}
-        node = self._add(f"{parent['name']}[{place}].{step}", kind, template, **fields)
-        self.publish()
-        return node
-
-    def _end(self, node: dict, ok: bool, **fields: object) -> None:
-        node |= {"phase": "Succeeded" if ok else "Failed", **fields}
-        self.publish()
+        call = lab.begin(phase.value, name, values)
+        yield lab.seconds_of.get(phase, 2)
+        lab.finish(call)
+        yield lab.latency / 2
+        result = lab.result_of(call) if phase == BEFORE else ""
+        self._end(pod, call.ok, message="" if call.ok else "main: Error (exit code 1)")
+        return result if call.ok else None
 
 
 class Hooked(Lab):

@@ -216,6 +216,22 @@ def test_compare_flag_says_that_checks_are_not_simulated(run: Run, folder: Path)
     assert "assuming that the health checks pass at once" in " ".join(result.stdout.split())
 
 
+@pytest.mark.thorough
+def test_rebuilding_storage_keeps_its_data_only_with_the_gate(run: Run) -> None:
+    chart = " ".join(run("rehearse", "storage-rebuild", "--compare").stdout.split())
+    assert "Fewest copies of the data 0 of 3: the data is lost 2 of 3" in chart
+
+
+@pytest.mark.thorough
+def test_rehearsal_names_its_hooks_and_replaces_one_machine_at_a_time_with_them(run: Run, folder: Path) -> None:
+    workers = [{"name": name, "replicas": 1} for name in "ab"]
+    hooked = SNAPSHOT | {"enforce": True, "workers": workers, "hooks": '{"": {"afterMachine": ["smoke"]}}'}
+    flags = ("--scope", "workers", "--max-concurrent-unavailable", "2", "-o", "json")
+    played = json.loads(run("rehearse", "--snapshot", str(written(folder, hooked)), *flags).stdout)
+    assert "(smoke)" in played["summary"]
+    assert played["worst"]["workers"]["down"] == 1
+
+
 # -- from the management cluster
 
 

@@ -9,10 +9,11 @@ import pytest
 
 from ci.cluster import network
 from guards.runner.follower import result_of
+from guards.shared.hooks import VALUES
 from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from tests.system.cluster.gate.faults import permits_unused
 from tests.system.cluster.gate.hooked import AWKWARD, LOGGED, calls, direct, hooks
-from tests.system.cluster.gate.lab import CLUSTER, CP, ENDED, WEB, Lab, NewLab, version
+from tests.system.cluster.gate.lab import CLUSTER, CP, DB, ENDED, WEB, Lab, NewLab, version
 from tests.system.cluster.gate.provision import apply_export
 from tests.system.cluster.gate.test_drill import configure
 from tests.system.cluster.gate.test_interruptions import kill
@@ -20,6 +21,7 @@ from tests.system.cluster.gate.test_kubeadm_rollouts import finished_runs, trigg
 from tests.system.cluster.gate.verdict import pool_of
 from tests.system.cluster.management import Object, Run, played_well
 from tests.system.gitops.repository import install_wheel
+from workflows import SimulatedRun, simulate
 from workflows.manifests.pod_security import container_context
 
 pytestmark = pytest.mark.cluster("capi")
@@ -58,19 +60,46 @@ def told(lab: Lab, run: Run, phase: str, times: int = 1) -> Object:
     return lab.until(run, f"{phase} hook {times}", found, 300, 2)[0]
 
 
-def test_hooks_run_before_and_after_each_machine(new_lab: NewLab) -> None:
+def assert_as_simulated(lab: Lab, run: Run, simulated: SimulatedRun, earlier_departures: int = 0) -> None:
+    def shape(values: Object) -> tuple:
+        """Names and versions differ between the two, so of those only their presence is compared."""
+        return values["phase"], values["pool"], values["outcome"], [name for name in VALUES if values[name]]
+
+    assert run.exit == simulated.exit_code
+    assert tuple(departure.pool for departure in lab.seen.departures[earlier_departures:]) == simulated.pools
+    assert [shape(call) for call in calls(lab, run)] == [shape(call.values) for call in simulated.hook_calls]
+
+
+def simulation(site: Path, failing: str = "") -> SimulatedRun:
+    def note(phase: str, machine: str) -> str:
+        if phase == failing:
+            raise SystemExit(7)
+        return machine
+
+    return simulate(site, CLUSTER, {"scope": "workers"}, pools={CP: 1, WEB: 1, DB: 1}, hooks={"note": note})
+
+
+def test_hooks_surround_each_machine_and_stop_the_run_as_simulated(new_lab: NewLab) -> None:
     """With a check that has a `stableFor`, as a storage step has."""
     objects = {"cluster": "management", "apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "Cluster"}
     check = {"name": "exists", "stableFor": "10s", "objects": objects | {"expression": "has(object.spec)"}}
-    lab = new_lab({CP: 1, WEB: 2}, settings=hooks() | {"soak": "5s", "checks": [check]})
-    lab.commit(1, WEB)
+    lab = new_lab({CP: 1, WEB: 1, DB: 1}, settings=hooks() | {"soak": "5s", "checks": [check]})
+    lab.commit(1, WEB, DB)
     run = lab.submit("workers")
     told(lab, run, "beforeMachine", 2)
     assert progress(run) <= 1 / 2
     lab.finish(run)
     assert lab.seen.violations() == []
-    assert (len(lab.seen.departures), progress(run)) == (2, 1)
+    assert len(lab.seen.departures) == 2
+    assert progress(run) == 1
     assert_hooks_surround_each_machine(lab, run)
+    assert_as_simulated(lab, run, simulation(lab.site))
+
+    direct(lab, afterMachine="fail")
+    lab.commit(2, WEB, DB)
+    run = lab.submit("workers")
+    lab.finish(run, 3, "hook")
+    assert_as_simulated(lab, run, simulation(lab.site, failing="afterMachine"), earlier_departures=2)
 
 
 @pytest.mark.deep

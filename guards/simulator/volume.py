@@ -1,0 +1,35 @@
+"""A simulated replicated volume with one copy on each machine of a pool. Cluster API knows nothing of it."""
+
+from functools import partial
+
+from guards.simulator.records import MachineRecord, Pool
+from guards.simulator.world import World
+
+
+class Volume:
+    """A wipe destroys a machine's copy. Its successor rebuilds it, if a complete copy lasts until that is done."""
+
+    def __init__(self, world: World, pool: Pool, rebuild_seconds: float) -> None:
+        self._world, self._pool, self._rebuild_seconds = world, pool, rebuild_seconds
+        self._complete = world.machines(pool)
+        self._known = {machine.name for machine in self._complete}
+        self.wanted = self.fewest = len(self._complete)
+        world.each_event.append(self._look)
+
+    @property
+    def degradation(self) -> str:
+        """What a health check reports while a copy is missing. Empty if none is."""
+        copies = len(self._complete)
+        return f"{copies} of {self.wanted} copies are complete" if copies < self.wanted else ""
+
+    def _look(self) -> None:
+        self._complete = [machine for machine in self._complete if machine.deleted is None]
+        self.fewest = min(self.fewest, len(self._complete))
+        for machine in self._world.machines(self._pool):
+            if machine.serving and machine.name not in self._known:
+                self._known.add(machine.name)
+                self._world.engine.after(self._rebuild_seconds, partial(self._rebuilt, machine))
+
+    def _rebuilt(self, machine: MachineRecord) -> None:
+        if self._complete:
+            self._complete.append(machine)

@@ -1,0 +1,170 @@
+"""Tests of `simulate` and `evaluate_check`. Those of docs/testing.md and of the examples cover the common cases."""
+
+import socket
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import yaml
+
+import guards
+from workflows import Fault, RunError, evaluate_check, simulate
+
+pytestmark = pytest.mark.thorough
+METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+PODS = {"cluster": "workload", "apiVersion": "v1", "kind": "Pod", "namespace": "shop", "expression": "object.status.up"}
+CHECKS = [{"name": "shop", "objects": PODS}]
+ONE, TWO = ({"pools": {"web": size}, "changed": ["web"]} for size in (1, 2))
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    monkeypatch.setattr(socket.socket, "connect", lambda *_: pytest.fail("a simulation has used the network"))
+
+    def write(cluster=None, **keys):
+        clusters = [{"name": "lab", "infrastructure": METAL} | (cluster or {})]
+        config = {"image": {"name": "registry.acme.test/guards", "tag": "0.2.0"}, "enforce": True, "clusters": clusters}
+        (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config | keys))
+        return tmp_path / "rollout.yaml"
+
+    return write
+
+
+def hook(name, **keys):
+    return {"name": name, "templateRef": {"name": "ops", "template": name}} | keys
+
+
+def fails():
+    raise SystemExit(7)
+
+
+def rules(run):
+    return [finding.rule for finding in run.findings]
+
+
+def test_hooks_run_in_the_templates_order_with_results_and_retries(site):
+    pool = {"name": "web", "hooks": {"beforeMachine": [hook("note", **{"with": {"disk": "sda"}})]}}
+    hooks = {"afterMachine": [hook("note")], "afterRollout": [hook("end")]}
+    config = site({"workers": [pool], "hooks": hooks}, storage=[{"kind": "rook", "disks": "wiped"}])
+    divisors = iter([0, 1])
+    stand_ins = {"beforeMachine/note": lambda machine, disk: f"{machine} {disk} {1 // next(divisors)}", "end": fails}
+    run = simulate(config, hooks=stand_ins, **ONE)
+    assert [call.name for call in run.hook_calls if call.phase == "beforeMachine"] == ["note", "note", "storage-rook"]
+    after = next(call for call in run.hook_calls if call.phase == "afterMachine")
+    assert after.values["prepared"] == "web-1 sda 1"
+    assert after.values["successor"] == "web-2"
+    assert not after.executed
+    assert "afterMachine hook note" in run.not_simulated
+    assert "beforeMachine hook note" not in run.not_simulated
+    assert run.hook_calls[-1].values["outcome"] == "succeeded"
+    assert rules(run) == ["hook"]
+
+
+def test_python_hook_is_executed_only_on_request(site, tmp_path):
+    config = site(hooks={"beforeMachine": [{"name": "own", "python": "own.py:own", "retries": 0}]})
+    assert simulate(config, **ONE), "its file is not even needed"
+    code = "from hera.workflows import script\n@script()\ndef own(machine):\n    raise SystemExit(machine)\n"
+    (tmp_path / "own.py").write_text(code)
+    run = simulate(config, execute=["own"], **ONE)
+    assert [call.error for call in run.hook_calls] == ["web-1"]
+    assert run.replaced == ()
+
+
+@pytest.mark.parametrize(("hooks", "down"), [({}, 2), ({"afterMachine": [hook("a")]}, 1)])
+def test_hooks_per_machine_override_a_larger_budget(site, hooks, down):
+    budget = {"maxConcurrentUnavailable": 2, "scope": "workers"}
+    assert simulate(site(hooks=hooks), "lab", budget, pools={"a": 1, "b": 1}).most_down == down
+
+
+def test_window_soak_and_approval_apply(site):
+    keys = {"windows": ["sat 22:00 6h"], "soak": "10m", "approval": {"afterFirstMachine": True}}
+    config = site(hooks={"beforeRollout": [hook("a")], "afterRollout": [hook("b")]}, **keys)
+    run = simulate(config, start=datetime(2026, 3, 7, 12, tzinfo=UTC), approve_after="2h", **TWO)
+    assert run.succeeded, run.log
+    assert timedelta(hours=12, minutes=30) < run.duration < timedelta(hours=13, minutes=30)
+    assert [call.values["outcome"] for call in run.hook_calls] == ["", "succeeded"]
+    assert guards.wait_until_settled(run.moments[-1].cluster)
+    assert guards.preflight(run.moments[-1].cluster).decision == "converged"
+
+
+def test_run_without_an_approval_is_held_the_same_way_each_time(site):
+    config = site(approval={"afterFirstMachine": True})
+    run = simulate(config, approve_after=None, **TWO)
+    assert run.outcome == "held"
+    assert rules(run) == ["approval"]
+    assert run == simulate(config, approve_after=None, **TWO)
+
+
+def test_check_that_fails_for_longer_than_every_timeout_is_no_endless_hold(site):
+    timeouts = {"workersTimeout": "20m", "controlPlaneTimeout": "20m"}
+    faults = [Fault.failing_check("shop", lasting="1h"), Fault.never_boots("lab-cp-1")]
+    run = simulate(site(checks=CHECKS), "lab", timeouts, faults=faults, **ONE)
+    assert run.succeeded, run.message
+    assert run.duration > timedelta(hours=1)
+    assert "fault never_boots lab-cp-1" in run.not_simulated
+
+
+def test_host_that_is_switched_off_stops_the_rollout(site):
+    run = simulate(site(), faults=[Fault.power_off("web-2", after="web-1", at="2m")], **TWO)
+    assert not run
+    assert run.most_down == 2
+    assert run.moments[-1].down == ("web-2",)
+    assert not all(guards.within_budget(moment.cluster) for moment in run.moments)
+
+
+def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):
+    run = simulate(site(enforce=False), pools={"a": 2, "b": 1}, changed=["a", "b"])
+    assert rules(run)[0] == "parallel-deployments"
+    assert len(run.replaced) == 3
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("provider", ["kubeadm", "talos-community"])
+def test_other_providers_roll_out_in_the_worker_order(site, provider):
+    config = site({"workerOrder": ["b", "a"]}, controlPlaneProvider=provider, hooks={"afterMachine": [hook("a")]})
+    run = simulate(config, pools={"a": 1, "b": 1})
+    assert run.pools == (*["control-plane"] * 3, "b", "a")
+    assert guards.wait_until_settled(run.moments[-1].cluster)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ({"cluster": "lap"}, "did you mean default/lab"),
+        ({"hooks": {"smok": fails}}, "did you mean smoke"),
+        ({"hooks": {"smoke": lambda machin: None}}, "argument: 'machin'"),
+        ({"execute": ["smoke"]}, "only a pod"),
+        ({"pools": {"wep": 1}}, "did you mean web"),
+        ({"pools": {"web": -1}}, "1 to 1000"),
+        ({"changed": "web"}, "expected a list"),
+        ({"faults": [Fault.power_off("web1")]}, "did you mean web-1"),
+        ({"faults": [Fault.failing_check("shp")]}, "did you mean shop"),
+        ({"approve_after": "5"}, "approve_after"),
+    ],
+)
+def test_mistake_is_named(site, arguments, said):
+    with pytest.raises(RunError, match=said):
+        simulate(
+            site({"workers": [{"name": "web"}]}, checks=CHECKS, hooks={"afterMachine": [hook("smoke")]}), **arguments
+        )
+
+
+@pytest.mark.parametrize(
+    ("keys", "passes"),
+    [
+        ({}, False),
+        ({"name": "a"}, True),
+        ({"name": "absent"}, False),
+        ({"selector": "app=a"}, True),
+        ({"selector": "app!=a"}, False),
+        ({"selector": "app notin (b, c),app"}, True),
+        ({"selector": "!app"}, False),
+        ({"namespace": "other", "allowEmpty": True}, True),
+    ],
+)
+def test_check_selects_among_the_objects(site, keys, passes):
+    def pod(name, up):
+        metadata = {"name": name, "namespace": "shop", "labels": {"app": name}}
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "status": {"up": up}}
+
+    config = site(checks=[{"name": "shop", "objects": PODS | keys}])
+    assert bool(evaluate_check(config, "shop", {"items": [pod("a", True), pod("b", False)]})) is passes

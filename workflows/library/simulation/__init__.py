@@ -1,0 +1,1 @@
+"""`simulate` and `evaluate_check`: test a config without a cluster (docs/testing.md)."""

@@ -1,0 +1,56 @@
+"""Validation that the arguments of a simulation share. Each function raises RunError."""
+
+from collections.abc import Collection
+from datetime import UTC, datetime, timedelta
+
+from guards.parameters import Parameters
+from guards.shared.check_specs import Check
+from guards.shared.durations import parse_duration
+from guards.shared.text import described, did_you_mean
+from workflows.library.runs import RunError
+from workflows.site import Cluster, Site
+
+
+def require_known(noun: str, name: object, known: Collection[str]) -> None:
+    if not isinstance(name, str) or name not in known:
+        hint = did_you_mean(str(name), known) or "."
+        raise RunError(f"there is no {noun} {name!r}{hint} The {noun}s: {', '.join(known) or 'none'}")
+
+
+def names_in(argument: str, names: Collection[str]) -> list[str]:
+    """Return the names. A type checker would take a single name for a collection of letters."""
+    if isinstance(names, str):
+        raise RunError(f"{argument} is {names!r}, expected a list such as [{names!r}]")
+    return list(names)
+
+
+def duration_of(argument: str, value: str | timedelta) -> timedelta:
+    if isinstance(value, timedelta) and value >= timedelta(0):
+        return value
+    if not isinstance(value, str):
+        raise RunError(f'{argument} is {described(value)}, expected a duration such as "10m"')
+    try:
+        return parse_duration(value)
+    except ValueError as error:
+        raise RunError(f"{argument}: {error}") from error
+
+
+def instant_of(argument: str, value: datetime) -> datetime:
+    if not isinstance(value, datetime) or value.tzinfo is None:
+        raise RunError(f"{argument} is {described(value)}, expected a datetime with a time zone")
+    return value.astimezone(UTC)
+
+
+def listed_cluster(site: Site, parameters: Parameters) -> Cluster:
+    clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
+    wanted = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
+    require_known("cluster", wanted, clusters)
+    return clusters[wanted]
+
+
+def checks_named(name: str, checks: Collection[Check]) -> list[Check]:
+    """Return the checks of a name, of a `storage` entry, or the one of a pool: `NAME of workers/POOL`."""
+    matching = [check for check in checks if name in (check.key, check.name, check.name.partition("/")[0])]
+    if not matching:
+        require_known("check", name, [check.key for check in checks])
+    return matching

@@ -1,0 +1,128 @@
+"""`evaluate_check`: a configured CEL check on objects that a test supplies."""
+
+import json
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from typing import Any, TypeVar
+
+from guards.checks import objects as object_checks
+from guards.checks.expression import CelMissing, Expression
+from guards.checks.outcome import SEEN_LIMIT, State
+from guards.core.verdict import Wait
+from guards.exits import Exit
+from guards.kube.access import Kind
+from guards.kube.api.clock import ServerClock
+from guards.kube.errors import NotFound
+from guards.kube.fields import mapping, text
+from guards.kube.ports import Object
+from guards.library.recorded import objects_in
+from guards.library.results import Finding, GuardError, Result
+from guards.shared.check_specs import ObjectCheck, decode
+from guards.shared.text import printable
+from workflows.library.runs import RunError, public_errors, target_of
+from workflows.library.simulation.arguments import checks_named, instant_of, listed_cluster
+from workflows.site import Site
+from workflows.site.check_mistakes import valid_selector
+from workflows.site.model import exportable
+
+T = TypeVar("T")
+_TERM = re.compile(r"(!?)\s*([\w./-]+)\s*(!=|==?|<|>|in|notin|)\s*\(?(.*?)\)?", re.DOTALL)
+
+
+def evaluate_check(
+    site: Site | str | os.PathLike[str],
+    name: str,
+    objects: Mapping[str, Any] | Sequence[Any],
+    *,
+    cluster: str | None = None,
+    at: datetime | None = None,
+) -> Result:
+    """Evaluate a CEL check of the config once, and return a `guards.Result` with the message of a run.
+
+    The check selects among the objects by API version, kind, namespace, name and labels. An object without a namespace
+    counts as being in the check's. `stableFor` does not apply.
+
+    Args:
+        site: The configuration, or the path of its file.
+        name: The name of the check. If several pools use that name, `NAME of workers/POOL`.
+        objects: A Kubernetes object, a list of them, or the parsed output of `kubectl get -o json`.
+        cluster: The Cluster, as `NAME` or `NAMESPACE/NAME`. Optional if the config file has only one.
+        at: The expression's `now`, with a time zone. Default: the present.
+
+    Raises:
+        RunError: The cluster has no such CEL check, or an argument is invalid.
+    """
+    with public_errors():
+        site = exportable(site)
+        parameters = target_of(site, cluster, None, None).parameters
+        entry = listed_cluster(site, parameters)
+        check, *others = checks_named(name, decode(parameters.checks))
+        source = check.source
+        if any(other.source != source for other in others):
+            raise RunError(f"{name} means several checks. Next: pass one of {', '.join(map(str, (check, *others)))}")
+        if not isinstance(source, ObjectCheck):
+            raise RunError(f"check {check} has no CEL expression, so it needs its server. Next: capi-rollout drill")
+        supplied = _Supplied(objects, ServerClock().now() if at is None else instant_of("at", at))
+        namespace = source.namespace or ("" if source.secret else entry.namespace)
+        try:
+            outcome = object_checks.evaluate(source, Expression(source.expression), supplied, namespace)
+        except (CelMissing, ValueError) as error:
+            raise RunError(f"check {check}: {error}") from error
+    seen = printable(outcome.seen, SEEN_LIMIT)
+    if outcome.state is State.PASSING:
+        return Result(int(Exit.DONE), f"check {check} passes: {seen}")
+    message = Wait("check", f"check {check} does not pass", seen).text
+    return Result(int(Exit.REFUSED), message, (Finding("check", "", message),))
+
+
+class _Supplied:
+    """A test's objects, selected as an API server would."""
+
+    def __init__(self, objects: object, at: datetime) -> None:
+        try:
+            # A copy in which a timestamp that YAML has parsed is text again.
+            self._objects: list[Object] = json.loads(json.dumps(objects_in(objects), default=datetime.isoformat))
+        except (GuardError, TypeError) as error:
+            raise RunError("objects: expected Kubernetes objects as JSON, each with apiVersion and kind") from error
+        if not all(text(item, "metadata", "name") for item in self._objects):
+            raise RunError("objects: expected metadata.name in each object")
+        self._objects.sort(key=lambda item: (text(item, "metadata", "namespace"), text(item, "metadata", "name")))
+        self._at = at
+
+    def now(self) -> datetime:
+        return self._at
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        for item in self.list(kind, namespace, "", lambda item: item):
+            if item["metadata"]["name"] == name:
+                return item
+        if kind is object_checks.NAMESPACE:  # `allowEmpty` asks for it, and a test need not supply it
+            return {}
+        raise NotFound(f'{kind.resource} "{name}" not found')
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+        api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")
+        terms = re.split(r",(?![^(]*\))", valid_selector(labels)) if labels else []
+        results = []
+        for item in self._objects:
+            if (item["apiVersion"], item["kind"]) != (api_version, kind.name):
+                continue
+            is_inside = not namespace or text(item, "metadata", "namespace") in ("", namespace)
+            if is_inside and all(_satisfies(mapping(item, "metadata", "labels"), term) for term in terms):
+                results.append(read(item))
+        return results
+
+
+def _satisfies(labels: Mapping[str, str], term: str) -> bool:
+    match = _TERM.fullmatch(term.strip())
+    assert match, "the selector has been validated"
+    negated, key, operator, operand = match.groups()
+    if not operator:
+        return (key in labels) != bool(negated)
+    if operator in ("<", ">"):
+        value = str(labels.get(key, ""))
+        return value.isdecimal() and (int(value) < int(operand) if operator == "<" else int(value) > int(operand))
+    is_listed = labels.get(key) in [value.strip() for value in operand.split(",")]
+    return is_listed != (operator in ("!=", "notin"))

@@ -1,0 +1,137 @@
+"""The faults that a test can ask for, and their injection into the simulator."""
+
+import math
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from datetime import timedelta
+from functools import partial
+from typing import Literal
+
+from guards.shared.check_specs import Check
+from guards.shared.text import described
+from guards.simulator import faults
+from guards.simulator.records import MachineRecord
+from guards.simulator.simulation import Simulation
+from guards.simulator.timing import NEVER
+from workflows.library.runs import RunError
+from workflows.library.simulation.arguments import checks_named, duration_of, require_known
+
+
+@dataclass(frozen=True)
+class Fault:
+    """Something that goes wrong in `simulate`. Create one with the methods below.
+
+    A machine is one of those at the start: `POOL-1`, `POOL-2` and so on. `at` counts from the start of the run or, with
+    `after`, from the removal of that machine.
+    """
+
+    _kind: Literal["never_boots", "power_off", "failing_check"]
+    _target: str
+    _at: timedelta = timedelta(0)
+    _after: str | None = None
+    _lasting: timedelta | None = None
+
+    @classmethod
+    def never_boots(cls, successor_of: str) -> "Fault":
+        """The machine that replaces this one never boots."""
+        return cls("never_boots", successor_of)
+
+    @classmethod
+    def power_off(cls, machine: str, *, at: str | timedelta = "0s", after: str | None = None) -> "Fault":
+        """The host of this machine is switched off for good, so no successor boots on it either."""
+        return cls("power_off", machine, duration_of("at", at), after)
+
+    @classmethod
+    def failing_check(
+        cls, name: str, *, at: str | timedelta = "0s", after: str | None = None, lasting: str | timedelta | None = None
+    ) -> "Fault":
+        """A check fails, by default forever. A name such as `storage-rook` means all checks of that `storage` entry."""
+        duration = None if lasting is None else duration_of("lasting", lasting)
+        return cls("failing_check", name, duration_of("at", at), after, duration)
+
+
+class Injector:
+    """Applies the faults to a simulation, and knows which checks fail."""
+
+    def __init__(self, world: Simulation, checks: Collection[Check], wanted: Iterable[Fault]) -> None:
+        self._world, self._checks = world, checks
+        self._machines = {machine.name: machine for machine in world.machines()}
+        self._hosts = {machine.name: machine.server for machine in world.machines()}
+        self._failing_until: dict[Check, float] = {}
+        self._unused: list[Fault] = []
+        self.last_change = 0.0
+        """The simulated second at which the last of the scheduled faults begins or ends."""
+        for fault in wanted:
+            self._validate(fault)
+            self._unused.append(fault)
+            self._arm(fault)
+
+    def fails(self, check: Check) -> bool:
+        return self._world.engine.seconds < self._failing_until.get(check, -math.inf)
+
+    def unused(self) -> list[str]:
+        """Describe the faults whose time has not come."""
+        return [f"fault {fault._kind} {fault._target}" for fault in self._unused]
+
+    def cancel_unused(self) -> None:
+        self._unused = [fault for fault in self._unused if fault._kind == "never_boots"]
+
+    def _validate(self, fault: Fault) -> None:
+        if not isinstance(fault, Fault):
+            raise RunError(f"a fault is {described(fault)}, expected one such as Fault.power_off(MACHINE)")
+        if fault._kind == "failing_check":
+            checks_named(fault._target, self._checks)
+        else:
+            require_known("machine", fault._target, self._machines)
+        if fault._after is not None:
+            require_known("machine", fault._after, self._machines)
+
+    def _arm(self, fault: Fault) -> None:
+        if fault._kind == "never_boots":
+            self._world.once(partial(self._is_reused, fault._target, fault._target), partial(self._strike, fault))
+        elif fault._after:
+            leaving = self._machines[fault._after]
+            self._world.once(lambda: leaving.deleted is not None, partial(self._schedule, fault))
+        else:
+            self._schedule(fault)
+
+    def _schedule(self, fault: Fault) -> None:
+        end = fault._at + (fault._lasting or timedelta(0))
+        self.last_change = max(self.last_change, self._world.engine.seconds + end.total_seconds())
+        if fault._at:
+            self._world.engine.after(fault._at.total_seconds(), partial(self._strike, fault))
+        else:
+            self._strike(fault)
+
+    def _strike(self, fault: Fault) -> None:
+        if fault not in self._unused:
+            return
+        self._unused.remove(fault)
+        if fault._kind == "power_off":
+            self._keep_off(fault._target)
+        elif fault._kind == "failing_check":
+            until = math.inf if fault._lasting is None else self._world.engine.seconds + fault._lasting.total_seconds()
+            for check in checks_named(fault._target, self._checks):
+                self._failing_until[check] = max(until, self._failing_until.get(check, until))
+        elif successor := self._on_host_of(fault._target):
+            self._world.plan(successor.name, boot=NEVER)
+            self._world.broken.add(successor.name)
+
+    def _keep_off(self, first: str) -> None:
+        machine = self._on_host_of(first)
+        if machine:
+            machine.boots += 1  # cancels the remaining steps of its start
+            if machine.node:
+                faults.power_loss(self._world, machine.name)
+            else:
+                machine.booted_at = None
+        self._world.once(
+            partial(self._is_reused, first, machine.name if machine else ""), partial(self._keep_off, first)
+        )
+
+    def _is_reused(self, first: str, previous: str) -> bool:
+        machine = self._on_host_of(first)
+        return machine is not None and machine.name != previous
+
+    def _on_host_of(self, first: str) -> MachineRecord | None:
+        return next((machine for machine in self._world.machines() if machine.server == self._hosts[first]), None)

@@ -1,0 +1,121 @@
+"""The hooks of a simulated run: a test's stand-in, the exported program, or an assumed success."""
+
+import inspect
+import json
+from collections.abc import Callable, Collection, Mapping
+from contextlib import redirect_stdout
+from datetime import datetime
+from io import StringIO
+from subprocess import TimeoutExpired
+from types import MappingProxyType
+
+from guards.shared.hooks import Phase, hooks_of, parse_hooks
+from guards.shared.text import described
+from workflows.library.runs import RunError
+from workflows.library.simulation.arguments import require_known
+from workflows.library.simulation.results import HookCall
+from workflows.manifests.hook_source import accepts
+from workflows.manifests.hook_values import is_always_empty
+from workflows.rehearse.surroundings import Attempt
+from workflows.site import Hook, Site
+
+Key = tuple[Phase, str]
+Ending = tuple[int, str, str]
+"""A hook's exit code, its result, and the cause of its failure."""
+
+
+class Hooks:
+    """The hooks that the run parameter `hooks` lists, and their calls."""
+
+    def __init__(
+        self, site: Site, listed: str, stand_ins: Mapping[str, Callable[..., object]], execute: Collection[str]
+    ) -> None:
+        self._site = site
+        self.calls: list[HookCall] = []
+        self.configured: dict[Key, Hook] = {}
+        """In the order in which they run."""
+        for phase in Phase:
+            names = hooks_of(listed, phase, parse_hooks(listed))
+            self.configured |= {(phase, hook.name): hook for hook in site.hooks_in(phase) if hook.name in names}
+        self._stand_ins: dict[Key, Callable[..., object]] = {}
+        for name in sorted(stand_ins, key=lambda name: "/" in str(name)):  # PHASE/NAME overrides NAME
+            for key in self._named(name):
+                _require_fit(stand_ins[name], self.configured[key])
+                self._stand_ins[key] = stand_ins[name]
+        self._executed: set[Key] = set()
+        for name in execute:
+            for key in self._named(name):
+                if key in self._stand_ins:
+                    raise RunError(f"hook {name} is in both hooks and execute. Next: remove it from one")
+                if self.configured[key].python is None:
+                    raise RunError(f"only a pod can run hook {name}. Next: pass a function for it in hooks")
+                self._executed.add(key)
+
+    def assumed(self) -> list[str]:
+        return [f"{phase} hook {name}" for phase, name in self.configured if not self._has_code((phase, name))]
+
+    def call(self, phase: Phase, name: str, of_the_run: Mapping[str, str], now: datetime) -> Attempt:
+        key = phase, name
+        hook = self.configured[key]
+        values = {value: of_the_run.get(value, "") for value in hook.values} | hook.with_
+        code, result, error = 0, "", ""
+        if key in self._stand_ins:
+            code, result, error = _in_process(self._stand_ins[key], values)
+        elif key in self._executed:
+            code, result, error = self._exported(phase, hook, values)
+        frozen = MappingProxyType(values)
+        self.calls.append(
+            HookCall(name, phase.value, values["machine"], frozen, now, self._has_code(key), result, error)
+        )
+        if not code:
+            return Attempt(result)
+        return Attempt(failure=f"main: Error (exit code {code})" + (f": {error}" if hook.log_in_message else ""))
+
+    def _has_code(self, key: Key) -> bool:
+        return key in self._stand_ins or key in self._executed
+
+    def _named(self, wanted: str) -> list[Key]:
+        keys = [(phase, name) for phase, name in self.configured if wanted in (name, f"{phase}/{name}")]
+        if not keys:
+            known = [f"{phase}/{name}" if "/" in str(wanted) else name for phase, name in self.configured]
+            require_known("hook", wanted, dict.fromkeys(known))
+        return keys
+
+    def _exported(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> Ending:
+        from workflows.library.hook_runs import run_hook  # slow: Hera
+
+        settable = {name: value for name, value in values.items() if not is_always_empty(name, phase)}
+        try:
+            done = run_hook(self._site, phase.value, hook.name, settable)
+        except TimeoutExpired:
+            return 143, "", f"it exceeded its timeout of {hook.timeout}"
+        if done:
+            return 0, done.result, ""
+        return done.exit_code, "", done.log.strip() or f"exit code {done.exit_code}"
+
+
+def _require_fit(function: Callable[..., object], hook: Hook) -> None:
+    """Raise RunError unless the function can be called, because that mistake would pass for a failing hook."""
+    if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
+        raise RunError(f"hook {hook.name} is {described(function)}, expected an ordinary function")
+    names = [*hook.values, *hook.with_]
+    try:
+        inspect.signature(function).bind(**{name: "" for name in names if accepts(function, name)})
+    except (TypeError, ValueError) as error:
+        raise RunError(f"the function for hook {hook.name}: {error}. It can take {', '.join(names)}") from error
+
+
+def _in_process(function: Callable[..., object], values: Mapping[str, str]) -> Ending:
+    printed, returned = StringIO(), None
+    try:
+        with redirect_stdout(printed):
+            returned = function(**{name: value for name, value in values.items() if accepts(function, name)})
+    except SystemExit as error:
+        if error.code not in (None, 0):
+            return error.code if isinstance(error.code, int) else 1, "", f"SystemExit: {error}"
+    except Exception as error:
+        return 1, "", f"{type(error).__name__}: {error}"
+    if returned is None:
+        return 0, printed.getvalue().removesuffix("\n"), ""
+    # A Mock returns another one, whose text would differ from run to run.
+    return 0, returned if isinstance(returned, str) else json.dumps(returned, default=lambda _: None), ""

@@ -1,0 +1,55 @@
+"""Record what happens to the machines of a simulation."""
+
+from collections.abc import Mapping
+from contextlib import nullcontext
+
+from guards.library.cluster import Cluster
+from guards.library.sources import Recording
+from guards.parameters import Scope
+from guards.simulator.simulation import Simulation
+from workflows.library.simulation.results import Moment
+
+QUIET = 1800.0
+"""The seconds without a change after which Cluster API has come to rest. Its longest back-off is shorter."""
+
+
+class Recorder:
+    def __init__(self, world: Simulation, values: Mapping[str, str]) -> None:
+        """`values` are the run parameters with which the guards judge a moment."""
+        self._world, self._values = world, values
+        self._hosts = {machine.server: machine.name for machine in world.machines()}
+        self._states: list[tuple[object, ...]] = []
+        self.moments: list[Moment] = []
+        self.removed: dict[str, str] = {}
+        """The pool of each removed machine, in the order of their removal."""
+        world.each_event.append(self._look)
+        self._look()
+
+    def follow_until_quiet(self) -> None:
+        recorded = 0
+        while recorded != len(self.moments):
+            recorded = len(self.moments)
+            self._world.advance(QUIET)
+
+    def record(self) -> None:
+        now, objects = self._world.now(), self._world.objects()
+
+        def opener() -> nullcontext[tuple[Recording, Recording]]:
+            recording = Recording(objects, now)
+            return nullcontext((recording, recording))
+
+        serving = {machine.server for machine in self._world.machines() if machine.serving}
+        down = tuple(name for host, name in self._hosts.items() if host not in serving)
+        self.moments.append(Moment(now, down, Cluster(opener, self._values)))
+
+    def _look(self) -> None:
+        machines = self._world.machines()
+        states: list[tuple[object, ...]] = [(m.name, m.serving, m.ready(), m.deleted) for m in machines]
+        if states == self._states:
+            return
+        self._states = states
+        self.record()
+        for machine in machines:
+            if machine.deleted is not None:
+                pool = machine.pool
+                self.removed.setdefault(machine.name, pool.name if pool.scope == Scope.WORKERS else pool.scope)

@@ -1,0 +1,170 @@
+"""`simulate`: a rollout of the user's config in the simulator."""
+
+import os
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from guards.library.results import public_findings
+from guards.parameters import Parameters
+from guards.shared.check_specs import Check, decode
+from guards.shared.hooks import Phase
+from guards.shared.preconditions import parse_probes
+from guards.simulator.simulation import Simulation
+from guards.simulator.state import PROVIDERS
+from guards.simulator.world import START
+from workflows.library.runs import RunError, public_errors, target_of
+from workflows.library.simulation.arguments import duration_of, instant_of, listed_cluster, names_in
+from workflows.library.simulation.faults import Fault, Injector
+from workflows.library.simulation.hooks import Hooks
+from workflows.library.simulation.pools import changed_pools, sized
+from workflows.library.simulation.recorder import Recorder
+from workflows.library.simulation.results import SimulatedRun
+from workflows.rehearse.blueprint import defaults_of
+from workflows.rehearse.own import committed
+from workflows.rehearse.play import run_parameters
+from workflows.rehearse.show import log_text
+from workflows.rehearse.surroundings import Attempt, Surroundings
+from workflows.rehearse.workflow import Workflow
+from workflows.site import Cluster, Site
+from workflows.site.model import exportable
+
+_LEFT_OUT = ("preconditions", "requiredConditions", "rebootFreed")
+"""The run parameters that need objects or controllers which the simulator lacks."""
+_POLL_INTERVAL, _LAG = "2m", 5.0
+"""Polls take most of a simulation's time, so there are fewer. Each change and each timer still causes one."""
+
+
+def simulate(  # noqa: PLR0913 - all but the first are optional
+    site: Site | str | os.PathLike[str],
+    cluster: str | None = None,
+    parameters: Mapping[str, str | int | bool] | None = None,
+    *,
+    hooks: Mapping[str, Callable[..., object]] | None = None,
+    execute: Collection[str] = (),
+    faults: Collection[Fault] = (),
+    pools: Mapping[str, int] | None = None,
+    changed: Collection[str] | None = None,
+    approve_after: str | timedelta | None = "5m",
+    start: datetime | None = None,
+) -> SimulatedRun:
+    """[Simulate](testing.md) a Kubernetes patch upgrade in virtual time. A failed run is a result, not an exception.
+
+    Nothing is contacted, and the same arguments give the same result. Checks pass unless a fault says otherwise. Hooks
+    that are in neither `hooks` nor `execute` are assumed to succeed.
+
+    Args:
+        site: The configuration, or the path of its file.
+        cluster: The Cluster, as `NAME` or `NAMESPACE/NAME`. Optional if the config file has only one.
+        parameters: Workflow parameters by name, as for `submit`.
+        hooks: Functions to call in place of hooks or storage steps, by `NAME` or `PHASE/NAME`. One fails by raising.
+        execute: The `@script` hooks that do their real work, as with `run_hook`.
+        faults: What goes wrong.
+        pools: Sizes by pool name, or for `control-plane`. If the config names no worker pool, these define them.
+        changed: The pools that the upgrade changes. Default: all in the run's scope.
+        approve_after: How long a person takes to approve. With None, nobody does.
+        start: When the run starts, with a time zone. Default: Monday, 5 January 2026, 00:00 UTC.
+
+    Raises:
+        RunError: The config or an argument is invalid, or the kind of control plane cannot be simulated.
+    """
+    with public_errors():
+        site = exportable(site)
+        target = target_of(site, cluster, parameters, None)
+        entry = listed_cluster(site, target.parameters)
+        if (provider := site.provider_of(entry)) not in PROVIDERS:
+            raise RunError(
+                f"{entry.name} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be simulated"
+            )
+        values = _values(site, entry, target.given)
+        of_the_run = run_parameters(values)
+        blueprint, assumed = sized(site, entry, pools or {})
+        rolling = changed_pools(blueprint, of_the_run.scope, None if changed is None else names_in("changed", changed))
+        world = committed(blueprint, rolling, of_the_run, start=START if start is None else instant_of("start", start))
+        if of_the_run.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
+            world.lag = _LAG
+        surroundings = _OfATest(
+            world,
+            Hooks(site, of_the_run.hooks, hooks or {}, names_in("execute", execute)),
+            Injector(world, decode(of_the_run.checks), faults),
+            None if approve_after is None else duration_of("approve_after", approve_after),
+        )
+        left_out = [*(f"size of pool {name}" for name in assumed), *_left_out(site, entry, target.parameters)]
+        return _perform(surroundings, of_the_run, Recorder(world, values), left_out)
+
+
+@dataclass
+class _OfATest(Surroundings):
+    world: Simulation
+    hooks: Hooks
+    faults: Injector
+    approves_after: timedelta | None
+
+    def in_order(self, phase: Phase, names: list[str]) -> list[str]:
+        return [name for its_phase, name in self.hooks.configured if its_phase is phase and name in names]
+
+    def retries(self, phase: Phase, name: str) -> int:
+        return self.hooks.configured[phase, name].retries
+
+    def call(self, phase: Phase, name: str, values: dict[str, str]) -> Attempt:
+        return self.hooks.call(phase, name, values, self.world.now())
+
+    def why_failing(self, check: Check) -> str:
+        return "a simulated fault" if self.faults.fails(check) else ""
+
+    def last_change(self) -> float:
+        return self.faults.last_change
+
+
+def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
+    values = {
+        "pollInterval": _POLL_INTERVAL,
+        **defaults_of(site, cluster.namespace, cluster.name),
+        **arguments,
+        "deadline": site.argo.deadline,
+    }
+    return {name: value for name, value in values.items() if name not in _LEFT_OUT}
+
+
+def _left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
+    names = [f"check {check}" for check in decode(parameters.checks)]
+    names += [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
+    names += [f"required condition {condition}" for condition in parameters.required_conditions]
+    configured = {
+        "hosts.rebootFreed": parameters.reboot_freed,
+        "syncPeriod": parameters.sync_period,
+        "notify": site.notify or cluster.notify,
+        "customize": site.customize,
+        "maxConcurrentClusters": site.max_concurrent_clusters,
+        "trials and durations of hooks": parameters.hooks,
+        "repairs while the run is suspended": parameters.enforce and site.suspends,
+        "heartbeats": parameters.enforce,
+    }
+    names += [name for name, applies in configured.items() if applies]
+    return [*names, "pool specs other than the size"]
+
+
+def _perform(surroundings: _OfATest, parameters: Parameters, recorder: Recorder, left_out: list[str]) -> SimulatedRun:
+    world, workflow = surroundings.world, Workflow(surroundings, parameters)
+    began = world.now()
+    result = workflow.run()
+    duration, unused = world.now() - began, surroundings.faults.unused()
+    if not workflow.held:
+        surroundings.faults.cancel_unused()
+        workflow.report()
+        recorder.follow_until_quiet()
+    recorder.record()
+    return SimulatedRun(
+        outcome="held" if workflow.held else "failed" if result.exit else "succeeded",
+        exit_code=None if workflow.held else int(result.exit),
+        message=result.text,
+        replaced=tuple(recorder.removed),
+        pools=tuple(recorder.removed.values()),
+        most_down=max(len(moment.down) for moment in recorder.moments),
+        duration=duration,
+        findings=public_findings(result),
+        hook_calls=tuple(surroundings.hooks.calls),
+        moments=tuple(recorder.moments),
+        not_simulated=(*surroundings.hooks.assumed(), *unused, *left_out),
+        log=log_text(workflow.lines),
+    )

@@ -1,0 +1,213 @@
+"""Argo's part in the rounds of a simulated run: it starts their pods and hooks, and records them as nodes.
+
+The pods run the production code. The supervising step blocks, so the rounds are a generator that the simulator's
+events drive.
+"""
+
+import json
+from abc import ABC, abstractmethod
+from collections.abc import Generator, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from functools import partial
+from io import StringIO
+from itertools import count
+from typing import TypeVar, cast
+
+from guards.kube.access import Kind
+from guards.kube.errors import NotFound
+from guards.kube.lease.annotations import PROGRESS
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.output.journal import Journal
+from guards.parameters import Parameters, RoundParameters
+from guards.runner.rounds import run_round
+from guards.shared.hooks import Phase, decode_call
+from guards.shared.naming import lease_name
+from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
+from guards.simulator.simulation import Simulation
+from guards.simulator.stored import Stored
+
+T = TypeVar("T")
+Process = Generator[float, None, T]
+"""A simulated process: a generator that yields the number of seconds to sleep."""
+
+_HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), Stage.AVAILABLE: (Phase.AFTER_MACHINE,)}
+
+
+def node_parameters(values: Mapping[str, str]) -> Object:
+    """Return the values as the `inputs` or `outputs` of an Argo node."""
+    return {"parameters": [{"name": name, "value": value} for name, value in values.items()]}
+
+
+class Outputs(Journal):
+    """A journal that keeps a pod's output parameters, and prints nothing."""
+
+    def __init__(self) -> None:
+        super().__init__(StringIO())
+        self.values: dict[str, str] = {}
+
+    def outputs(self, values: Mapping[str, str]) -> None:
+        self.values.update(values)
+
+
+class _StillWaiting(BaseException):
+    """Ends a round's pod where it would sleep."""
+
+
+@dataclass
+class _OnePoll:
+    """The cluster and the clock of a round's pod. It cannot sleep in an event, so it is restarted for each poll."""
+
+    cluster: Simulation
+    step: Object
+    slept: float = 0.0
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        record = self.cluster.find(kind.name, name)
+        if not isinstance(record, Stored):
+            raise NotFound(name)
+        return record.body | {"metadata": {"annotations": record.annotations, "resourceVersion": str(record.version)}}
+
+    def now(self) -> datetime:
+        return self.cluster.now() + timedelta(seconds=self.slept)
+
+    def wait(self, seconds: float) -> None:
+        if self.step["phase"] == "Running":
+            raise _StillWaiting
+        self.slept += seconds  # nothing changes any more, so the pod may wait for the silence
+        assert self.slept < 120, "the pod outlives its step"
+
+
+class Rounds(ABC):
+    """The rounds of a simulated Workflow. A subclass runs the other steps, and decides what a hook does."""
+
+    cluster: Simulation
+    parameters: Parameters
+    nodes: dict[str, Object]
+    stopped = False
+    latency = 4.0
+    """The seconds of overhead that Argo adds to each pod."""
+
+    @abstractmethod
+    def publish(self) -> None:
+        """Store the Workflow with its nodes in the simulated cluster."""
+
+    @abstractmethod
+    def _hook(self, group: Object, place: int, phase: Phase, name: str, values: dict[str, str]) -> Process[str | None]:
+        """Run the pods of one hook. Return its result, or None if it fails."""
+
+    def _in_order(self, phase: Phase, names: list[str]) -> list[str]:
+        """Return the hooks of a call in the order in which the WorkflowTemplate runs them."""
+        return names
+
+    def _start_rounds(self, group: Object, step: Object, scope: str) -> Object:
+        """Start the rounds beside a supervising step, and return their node."""
+        rounds = self._node(group, ROUNDS, "Steps", ROUNDS, 1, id=group["id"], scope=scope)
+        self._drive(self._sequence(rounds, step, {"sequence": group["id"], "scope": scope}))
+        return rounds
+
+    def _await_rounds(self, rounds: Object) -> None:
+        until = self.cluster.engine.seconds + 4000
+        while rounds["phase"] == "Running":
+            assert self.cluster.engine.seconds < until, "the rounds never end"
+            self.cluster.advance(2)
+
+    def _drive(self, process: Process[None]) -> None:
+        if not self.stopped and (seconds := next(process, None)) is not None:
+            self.cluster.engine.after(seconds, partial(self._drive, process))
+
+    def _sequence(self, rounds: Object, step: Object, inputs: dict[str, str]) -> Process[None]:
+        """Run the rounds as one long batch."""
+        following = ""
+        for position in count(1):
+            if not following:
+                outputs = yield from self._pod(rounds, step, NEXT, position, round="0", **inputs)
+                following = (outputs or {}).get(ROUND) or NO_ROUND
+            if following == NO_ROUND:
+                break
+            node = self._node(rounds, ROUND, "Steps", ROUND, position)
+            fields = dict(zip(FIELDS, following.split(SEPARATOR), strict=True))
+            following = yield from self._machine(node, step, fields, inputs)
+            self._end(node, bool(following))
+        self._end(rounds, True)
+
+    def _machine(self, parent: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]) -> Process[str]:
+        """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""
+        node = self._node(parent, MACHINE, "Steps", MACHINE, 0, **fields)
+        outputs = fields
+        for stage, phases in _HOOKS_BEFORE.items():
+            for phase in phases:
+                call = outputs.get(phase.template)
+                if call and not (yield from self._hooks(node, phase, call)):
+                    outputs = {}
+            if outputs and ROUND not in outputs:
+                pod = self._pod(node, step, STAGE, 0, round=fields[NUMBER], stage=stage.value, **inputs)
+                outputs = (yield from pod) or {}
+        self._end(node, bool(outputs))
+        return outputs[ROUND] if outputs else ""
+
+    def _pod(
+        self, parent: Object, step: Object, template: str, place: int, **inputs: str
+    ) -> Process[dict[str, str] | None]:
+        """Run a pod that follows a round. Return its outputs, or None if it fails."""
+        node = self._node(parent, inputs.get("stage", template), "Pod", template, place)
+        identity = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
+        of_the_run = self.parameters.model_dump(include=identity)
+        parameters = RoundParameters.model_validate({**of_the_run, **inputs, "chained": True})
+        yield self.latency / 2
+        began = self.cluster.engine.seconds
+        while True:
+            poll, journal = _OnePoll(self.cluster, step), Outputs()
+            try:
+                result = run_round(cast("ManagementCluster", poll), cast("Clock", poll), journal, parameters)
+                break
+            except _StillWaiting:
+                yield from self._until_rounds_change(step, began)
+        yield poll.slept + self.latency / 2
+        self._end(node, result.exit == 0, outputs=node_parameters(journal.values), message=result.sentence)
+        return None if result.exit else journal.values
+
+    def _until_rounds_change(self, step: Object, began: float) -> Process[None]:
+        """Sleep through the polls that would show a pod nothing new, because parsing the whole Lease is slow."""
+        before = self._stored_rounds()
+        while step["phase"] == "Running" and self._stored_rounds() == before:
+            yield min(max((self.cluster.engine.seconds - began) / 10, 2), 20)
+
+    def _stored_rounds(self) -> object:
+        lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))
+        progress = json.loads(lease.annotations.get(PROGRESS, "{}")) if lease else {}
+        return progress.get("run"), progress.get("memory", {}).get("rounds")
+
+    def _hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:
+        """Run the hooks of one phase, and return whether the round goes on."""
+        group = self._node(parent, phase.template, "Steps", phase.template, call=call)
+        values, results = decode_call(call), {}
+        for place, name in enumerate(self._in_order(phase, list(values))):
+            retry = self._node(group, name, "Retry", phase.template_of(name), place)
+            result = yield from self._hook(group, place, phase, name, values[name])
+            self._end(retry, result is not None)
+            if result is None and phase is not Phase.AFTER_ROLLOUT:
+                self._end(group, False)
+                return False
+            results[name] = result if result and phase is Phase.BEFORE_MACHINE else ""
+        self._end(group, True, outputs=node_parameters(results))
+        return True
+
+    def _node(self, parent: Object, step: str, kind: str, template: str, place: int = 0, **inputs: str) -> Object:
+        node_id = str(len(self.nodes))
+        self.nodes[node_id] = {
+            "id": node_id,
+            "name": f"{parent['name']}[{place}].{step}",
+            "boundaryID": parent["id"],
+            "type": kind,
+            "templateName": template,
+            "phase": "Running",
+            "startedAt": f"{self.cluster.now():%Y-%m-%dT%H:%M:%SZ}",
+            "inputs": node_parameters(inputs),
+        }
+        self.publish()
+        return self.nodes[node_id]
+
+    def _end(self, node: Object, ok: bool, **fields: object) -> None:
+        node.update(phase="Succeeded" if ok else "Failed", **fields)
+        self.publish()

@@ -1,0 +1,50 @@
+"""What a simulated run meets besides Cluster API: hooks, the sources of health checks, and a person who approves."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+
+from guards.shared.check_specs import Check, PrometheusCheck
+from guards.shared.hooks import Phase
+from guards.simulator.simulation import Simulation
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """The outcome of one pod of a hook."""
+
+    result: str = ""
+    failure: str = ""
+    """Argo's message for the pod. Empty if it succeeded."""
+
+
+class Surroundings:
+    """The surroundings of a rehearsal: nothing is executed, hooks succeed, and checks pass unless storage rebuilds."""
+
+    approves_after: timedelta | None = timedelta(minutes=5)
+    """None if nobody approves."""
+
+    def __init__(self, world: Simulation) -> None:
+        self.world = world
+
+    def in_order(self, phase: Phase, names: list[str]) -> list[str]:
+        return names
+
+    def retries(self, phase: Phase, name: str) -> int:
+        return 0
+
+    def call(self, phase: Phase, name: str, values: dict[str, str]) -> Attempt:
+        return Attempt()
+
+    def why_failing(self, check: Check) -> str:
+        """Return what a failing check sees, or "" if it passes."""
+        return self.world.volume.degradation if self.world.volume else ""
+
+    def last_change(self) -> float:
+        """Return the simulated second of the latest planned change, before which no hold counts as endless."""
+        return 0.0
+
+
+def simulated_check(key: str, stable_for: timedelta) -> Check:
+    """Return a check with this `Check.key`. Its source is never asked."""
+    name, _, pool = key.partition(" of ")
+    return Check(name, int(stable_for.total_seconds()), PrometheusCheck("simulated", "simulated"), pool)

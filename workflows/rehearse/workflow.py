@@ -1,0 +1,232 @@
+"""A simulated Workflow: the production steps in the WorkflowTemplate's order, for `rehearse` and `simulate`."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Self
+
+from guards.checks.monitor import Monitor
+from guards.checks.outcome import Outcome, State
+from guards.core.history import Event
+from guards.core.readings import INTERVAL
+from guards.core.verdict import Decision, Finding, Result
+from guards.exits import Exit
+from guards.kube.argo.suspensions import node_for
+from guards.kube.argo.workflow import with_after_rollout
+from guards.kube.ports import Object
+from guards.output.journal import LINE_LIMIT, Journal
+from guards.parameters import SCOPES, Parameters
+from guards.shared import sentences
+from guards.shared.canary import parse_canary
+from guards.shared.check_specs import Check, decode
+from guards.shared.hooks import CALL, Phase
+from guards.shared.stages import CONCLUDE
+from guards.shared.suspension import CONTINUE
+from guards.shared.text import printable
+from guards.simulator.stored import Stored
+from guards.simulator.talos import SimulatedTalos
+from guards.steps import Environment, run_step
+from workflows.rehearse.rehearsal import Line
+from workflows.rehearse.rounds import Outputs, Process, Rounds, node_parameters
+from workflows.rehearse.surroundings import Surroundings
+
+MARGIN = timedelta(minutes=30)
+"""How long a run may stand still beyond its own timers, which covers the back-off of Cluster API's controllers."""
+IDLE_SUSPENSIONS = 20
+"""How often a run may be suspended while no machine changes."""
+
+
+class _Held(BaseException):
+    """Ends a run that would wait forever. It is no Exception, so that the step does not clean up after it."""
+
+
+class _SharedNodes(dict[str, Object]):
+    """A Workflow's nodes, which the steps only read. Copying them for each request would dominate the time."""
+
+    def __deepcopy__(self, memo: object) -> Self:
+        return self
+
+
+class _Transcript(Journal):
+    """A journal that records a step's log lines instead of printing them."""
+
+    def __init__(self, start: datetime, lines: list[Line], step: str) -> None:
+        super().__init__()
+        self.lines, self.step, self.start = lines, step, start
+
+    @property
+    def latest_findings(self) -> list[Finding]:
+        return [line for line in self._last if isinstance(line, Finding)]
+
+    def _emit(self, now: datetime, text: str, event: Event | None) -> None:
+        elapsed = int((now - self.start).total_seconds())
+        self.lines.append(Line(at=now, elapsed=elapsed, step=self.step, text=printable(text, LINE_LIMIT), event=event))
+
+
+class Workflow(Rounds):
+    """One run. While it is suspended, only the cluster's time passes: the `wait` step would poll for days."""
+
+    latency = 1.0
+
+    def __init__(self, surroundings: Surroundings, parameters: Parameters) -> None:
+        self.cluster, self.parameters, self.nodes = surroundings.world, parameters, _SharedNodes()
+        self.lines: list[Line] = []
+        self.decision = ""
+        """The decision of the first preflight."""
+        self.held = False
+        """Whether the run would wait forever."""
+        self._surroundings = surroundings
+        self._root = {"name": parameters.workflow_name, "id": ""}
+        self._journal = _Transcript(self.cluster.now(), self.lines, "")
+        self._talos = SimulatedTalos(self.cluster) if self.cluster.remediator else None
+        self._idle_suspensions = 0
+
+    def run(self) -> Result:
+        """Run the steps and the `afterRollout` hooks. The result of a held run has the reasons as its causes."""
+        try:
+            result = self._steps()
+        except _Held as hold:
+            self.held = self.stopped = True
+            return Result.failed(Exit.CLI_TIMEOUT, *hold.args, label="held")
+        return self._after_rollout(result) if self.parameters.hooks else result
+
+    def report(self) -> None:
+        """Run the exit handler, which releases the Lease."""
+        run_step("report", Environment(self.cluster, self.cluster, Outputs()), self.parameters)
+
+    def publish(self) -> None:
+        name = self.parameters.workflow_name
+        if name and self.cluster.find("Workflow", name) is None:
+            self.cluster.put_workflow(name, self.parameters.workflow_uid)
+            record = self.cluster.find("Workflow", name)
+            assert isinstance(record, Stored)
+            record.body["status"]["nodes"] = self.nodes
+
+    def _steps(self) -> Result:
+        result = self._preflight(self._root)
+        self.decision = str(result.decision or "")
+        if not _goes_on(result):
+            return result
+        summaries = []
+        for place, scope in enumerate(filter(self.parameters.covers, SCOPES), start=1):
+            result = self._scope(scope.value, place)
+            if not _goes_on(result):
+                return result
+            summaries.append(result.sentence)
+        return replace(result, sentence=sentences.success(summaries))
+
+    def _preflight(self, parent: Object) -> Result:
+        return self._step(self._node(parent, "preflight", "Pod", "preflight"))
+
+    def _scope(self, scope: str, place: int) -> Result:
+        """Roll out the control plane or the workers. Each suspension is followed by another preflight."""
+        group = self._node(self._root, scope, "Steps", f"roll-{scope}", place)
+        result = self._supervise(group, scope)
+        while result.suspension:
+            self._suspend(result)
+            group = self._node(group, CONTINUE, "Steps", f"roll-{scope}", 2)
+            result = self._preflight(group)
+            if _goes_on(result):
+                result = self._supervise(group, scope)
+        return result
+
+    def _supervise(self, group: Object, scope: str) -> Result:
+        step = self._node(group, "supervise", "Retry", scope, 1)
+        # Without hooks, rounds only show the machines in the Argo UI.
+        rounds = self._start_rounds(group, step, scope) if self.parameters.hooks else None
+        pod = self._node(group, "supervise(0)", "Pod", scope, 1)
+        if self.parameters.enforce:  # watch mode has no wait without a timeout
+            self._look_for_hold(pod, self._machine_states(), self.cluster.engine.seconds)
+        result = self._step(pod)
+        self._end(step, result.exit == Exit.DONE)
+        if rounds:
+            self._await_rounds(rounds)
+        return result
+
+    def _step(self, pod: Object) -> Result:
+        """Run one step with its own log and its own history of checks, as in a pod."""
+        verb = pod["templateName"]
+        self._journal = _Transcript(self._journal.start, self.lines, verb)
+        evaluators = {check: partial(self._outcome, check) for check in decode(self.parameters.checks)}
+        monitor = Monitor(evaluators, self.cluster, self.cluster.resync)
+        self._evaluate(monitor, pod)
+        environment = Environment(self.cluster, self.cluster, self._journal, self._talos, readings=monitor.readings)
+        result = run_step(verb, environment, self.parameters)
+        outputs = node_parameters({"summary": result.sentence, "decision": str(result.decision or "")})
+        message = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
+        self._end(pod, result.exit == Exit.DONE, outputs=outputs, message=message)
+        return result
+
+    def _evaluate(self, monitor: Monitor, pod: Object) -> None:
+        if monitor.evaluators and pod["phase"] == "Running":
+            for check in monitor.evaluators:
+                monitor.evaluate(check)
+            self.cluster.engine.after(INTERVAL.total_seconds(), partial(self._evaluate, monitor, pod))
+
+    def _outcome(self, check: Check) -> Outcome:
+        seen = self._surroundings.why_failing(check)
+        return Outcome(State.FAILING, seen) if seen else Outcome(State.PASSING, "simulated")
+
+    def _suspend(self, result: Result) -> None:
+        assert result.suspension
+        duration = result.resume_in if result.suspension.until else self._surroundings.approves_after
+        self._idle_suspensions += 1
+        if duration is None or self._idle_suspensions > IDLE_SUSPENSIONS:
+            raise _Held(result.suspension.finding)
+        self.cluster.advance(max(duration.total_seconds(), 0))
+        self.nodes[str(len(self.nodes))] = node_for(result.suspension, self.parameters.workflow_uid, "Succeeded")
+        self._log("suspended", "the wait has ended" if result.suspension.until else "a person approves (simulated)")
+
+    def _look_for_hold(self, pod: Object, before: list[tuple[str, bool]], since: float) -> None:
+        """Raise _Held once no machine has changed for longer than all timers of the run together."""
+        if pod["phase"] != "Running":
+            return
+        now, states = self.cluster.engine.seconds, self._machine_states()
+        if states != before:
+            since, self._idle_suspensions = now, 0
+        if now - max(since, self._surroundings.last_change()) > _patience(self.parameters).total_seconds():
+            raise _Held(*self._journal.latest_findings)
+        self.cluster.engine.after(60, partial(self._look_for_hold, pod, states, since))
+
+    def _machine_states(self) -> list[tuple[str, bool]]:
+        return [(machine.name, machine.serving) for machine in self.cluster.machines()]
+
+    def _after_rollout(self, result: Result) -> Result:
+        name, journal = self.parameters.workflow_name, Outputs()
+        run_step(CONCLUDE, Environment(self.cluster, self.cluster, journal), self.parameters)
+        if call := journal.values.get(CALL):
+            for seconds in self._hooks({"name": f"{name}.onExit", "id": ""}, Phase.AFTER_ROLLOUT, call):
+                self.cluster.advance(seconds)
+        metadata = {"name": name, "namespace": self.parameters.workflow_namespace}
+        return with_after_rollout({"metadata": metadata, "status": {"nodes": self.nodes}}, result)
+
+    def _in_order(self, phase: Phase, names: list[str]) -> list[str]:
+        return self._surroundings.in_order(phase, names)
+
+    def _hook(self, group: Object, place: int, phase: Phase, name: str, values: dict[str, str]) -> Process[str | None]:
+        for number in range(self._surroundings.retries(phase, name) + 1):
+            if number:
+                yield min(5 * 2 ** (number - 1), 60)  # the back-off of a hook's template
+            pod = self._node(group, f"{name}({number})", "Pod", phase.template_of(name), place)
+            yield self.latency
+            attempt = self._surroundings.call(phase, name, values)
+            self._end(pod, not attempt.failure, message=attempt.failure)
+            self._log(phase.value, f"hook {name} {'failed' if attempt.failure else 'succeeded'} (simulated)")
+            if not attempt.failure:
+                return attempt.result
+        return None
+
+    def _log(self, step: str, text: str) -> None:
+        _Transcript(self._journal.start, self.lines, step).line(self.cluster.now(), text)
+
+
+def _goes_on(result: Result) -> bool:
+    return result.exit == Exit.DONE and result.decision in (None, Decision.ROLL)
+
+
+def _patience(parameters: Parameters) -> timedelta:
+    soak = max((pool.soak for pool in parse_canary(parameters.canary).values()), default=timedelta(0))
+    stable = max((check.stable_seconds for check in decode(parameters.checks)), default=0)
+    timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)
+    remediation = parameters.max_remediations * (parameters.stuck_after + timeout)
+    return soak + timedelta(seconds=stable) + timeout + remediation + MARGIN
