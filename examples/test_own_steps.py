@@ -1,4 +1,4 @@
-"""Tests of own_steps.py that need no cluster: pytest examples/test_own_steps.py (see docs/testing.md)."""
+"""Test hooks that a program adds with pytest, without a cluster."""
 
 from pathlib import Path
 

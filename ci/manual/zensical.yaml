@@ -40,6 +40,7 @@ nav:
   - Extend:
       - docs/hooks.md
       - docs/python.md
+      - docs/testing.md
       - docs/examples.md
   - Operate:
       - docs/a-failed-rollout.md

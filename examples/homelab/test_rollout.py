@@ -1,4 +1,4 @@
-"""Tests of this rollout.yaml that need no cluster: pytest test_rollout.py (see docs/testing.md)."""
+"""Test the homelab's config with pytest, without a cluster."""
 
 from datetime import timedelta
 from pathlib import Path

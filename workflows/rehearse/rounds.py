@@ -171,7 +171,10 @@ class Rounds(ABC):
         """Sleep through the polls that would show a pod nothing new, because parsing the whole Lease is slow."""
         before = self._stored_rounds()
         while step["phase"] == "Running" and self._stored_rounds() == before:
-            yield min(max((self.cluster.engine.seconds - began) / 10, 2), 20)
+            yield self._poll_period(began)
+
+    def _poll_period(self, began: float) -> float:
+        return min(max((self.cluster.engine.seconds - began) / 10, 2), 20)
 
     def _stored_rounds(self) -> object:
         lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))

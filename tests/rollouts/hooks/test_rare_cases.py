@@ -8,12 +8,15 @@ import json
 
 import pytest
 
+from guards.shared.hooks import Phase
 from guards.shared.refusal import Refusal, encode_refusal
 from guards.shared.remedies import safe
+from guards.shared.stages import Stage
 from guards.simulator import lifecycle
-from tests.support.hooks import argo
 from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked, HookedRun
 from tests.support.rollouts.lab import HOUR
+from tests.support.rollouts.watched import inputs
+from workflows.rehearse import rounds
 
 pytestmark = pytest.mark.thorough
 
@@ -87,14 +90,14 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
     """
     lab = Hooked("w", workers={"w": 1}, hooks={"": {phase: ["old"]}})
     usual = HookedRun._hooks
-    stores(monkeypatch, f"hook-{argo.TEMPLATES[phase]}-old")
+    stores(monkeypatch, Phase(phase).template_of("old"))
 
     def hooks(self, parent, phase, encoded):
         known = {k: v for k, v in json.loads(base64.b64decode(encoded)).items() if k == "old"}
         before = set(self.nodes)
         run = usual(self, parent, phase, base64.b64encode(json.dumps(known).encode()).decode())
         first = next(run)
-        self.nodes[min(set(self.nodes) - before, key=int)]["inputs"] = argo.inputs(call=encoded)
+        self.nodes[min(set(self.nodes) - before, key=int)]["inputs"] = inputs(call=encoded)
         yield first
         return (yield from run)
 
@@ -107,7 +110,7 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
 def test_run_fails_if_a_hook_was_configured_after_its_workflow_started_and_so_cannot_be_executed(monkeypatch):
     lab = Hooked("w", workers={"w": 1}, hooks={"": {BEFORE: ["new"]}})
     stores(monkeypatch)
-    monkeypatch.setitem(argo.TEMPLATES, BEFORE, "absent")
+    monkeypatch.setitem(rounds._HOOKS_BEFORE, Stage.REPLACE, ())
     run = lab.run(3 * HOUR, pollInterval="2m")
     run.refused("new-run")
 
@@ -203,7 +206,7 @@ def test_run_that_a_storage_step_fails_offers_its_remedies_first_and_still_the_n
     fix, usual = safe("restart the operator", "kubectl restart"), HookedRun._end
 
     def end(self, node, ok, **fields):
-        refusal = {"outputs": argo.inputs(refusal=encode_refusal(Refusal("no disk", (fix,))))}
+        refusal = {"outputs": inputs(refusal=encode_refusal(Refusal("no disk", (fix,))))}
         usual(self, node, ok, **fields | ({} if ok or node["type"] != "Pod" else refusal))
 
     monkeypatch.setattr(HookedRun, "_end", end)

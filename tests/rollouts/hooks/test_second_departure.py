@@ -7,12 +7,12 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import METAL, faults
-from tests.support.hooks import argo
 from tests.support.hooks.argo import AFTER, BEFORE, HookedRun
 from tests.support.hooks.counted import BOTH, Counted, in_place
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.judge import available, leaving
 from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
+from workflows.rehearse import rounds
 
 pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates")]
 SEEDS = [pytest.param(n, marks=() if n < 4 else pytest.mark.deep) for n in range(60)]
@@ -99,12 +99,12 @@ def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
 def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_another_machine(monkeypatch, latency):
     lab = Counted("w", hooks={"": BOTH})
     lab.latency = latency
-    run_round, fail_pod = argo.run_round, HookedRun.fail_pod
+    run_round, fail_pod = rounds.run_round, HookedRun.fail_pod
 
     def kill_once_a_round_is_announced(*arguments):
         result = run_round(*arguments)
         if "is next" in result.sentence:
-            monkeypatch.setattr(argo, "run_round", run_round)
+            monkeypatch.setattr(rounds, "run_round", run_round)
             lab.kill_pod()
         return result
 
@@ -116,7 +116,7 @@ def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_anothe
         lab.touch(lease)
         faults.annotate(lab, "w-3", DELETE_MACHINE)
 
-    monkeypatch.setattr(argo, "run_round", kill_once_a_round_is_announced)
+    monkeypatch.setattr(rounds, "run_round", kill_once_a_round_is_announced)
     monkeypatch.setattr(HookedRun, "fail_pod", lose_progress)
     lab.run(**PATIENT)
     lab.finished_safely(repeats=2)

@@ -147,6 +147,10 @@ class HookedRun(Rounds, WatchedRun):
             self.rounds[-1].stages.append(inputs["stage"])
         return super()._pod(parent, step, template, place, **inputs)
 
+    def _until_rounds_change(self, step: dict, began: float) -> Process:
+        """Skip no poll, because these tests also disturb the pods of the rounds."""
+        yield self._poll_period(began)
+
     def _hook(self, group: dict, place: int, phase: Phase, name: str, values: dict[str, str]) -> Process:
         lab, pod = self.cluster, self._node(group, f"{name}(0)", "Pod", phase.template_of(name), place)
         yield lab.latency / 2
