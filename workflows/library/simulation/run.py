@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from guards.library.arguments import RunParameters
 from guards.library.results import public_findings
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode
@@ -38,7 +39,7 @@ _POLL_INTERVAL, _LAG = "2m", 5.0
 def simulate(  # noqa: PLR0913 - all but the first are optional
     site: Site | str | os.PathLike[str],
     cluster: str | None = None,
-    parameters: Mapping[str, str | int | bool] | None = None,
+    parameters: RunParameters | None = None,
     *,
     hooks: Mapping[str, Callable[..., object]] | None = None,
     execute: Collection[str] = (),
