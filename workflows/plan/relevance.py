@@ -92,37 +92,66 @@ def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
 def sorted_out(accounting: Accounting, after: Tree, before: Tree, rolling: Collection[Applier]) -> Iterator[Sorted]:
     """Yield each build and parse problem, with whether the range causes or needs it.
 
-    `rolling` are the appliers of the pools that roll out. An old error in an applier on which those only depend is a
-    warning: it neither starts nor stops this rollout.
+    `rolling` are the appliers of the pools that roll out.
     """
-    every = list(dict.fromkeys(broken(after)))
-    if not every:
+    problems = list(dict.fromkeys(broken(after)))
+    if not problems:
         return
-    changes = [each for each in accounting.differences if role_of(each.item) is Role.MACHINE]
-    unlisted = [each.item.path for each in changes if each.now and each.item.path not in after.used]
+    changes = [change for change in accounting.differences if role_of(change.item) is Role.MACHINE]
+    unlisted = [change.item.path for change in changes if change.after and change.item.path not in after.used]
     sources = relevant(after, before, unlisted)
-    concerned = {each.label for each in rolling} | {each.applier.label for each in changes}
-    earlier = {what_it_says(each) for each in broken(before)}
+    appliers = [applier for applier in after.subjects if applier.label in sources.labels]
+    changing = {applier.label for applier in rolling} | {change.applier.label for change in changes}
+
+    of_the_range = set(_of_builds(after, before, appliers, changing & sources.direct, accounting.touched))
+    of_the_range.update(_of_changed_files(after, before, accounting.commits.changed))
+    of_suppliers = set(_errors_of_suppliers(after, appliers)) if rolling or unlisted else set()
+    for problem in problems:
+        if problem in of_the_range:
+            yield problem, True
+        elif problem in of_suppliers:  # an old error there neither starts nor stops this rollout
+            yield replace(problem, level=Level.WARNING), True
+        else:
+            yield problem, False
+
+
+def _of_builds(
+    after: Tree, before: Tree, appliers: list[Applier], changing: set[str], touched: set[str]
+) -> Iterator[Finding]:
+    """`changing` are the labels of the appliers whose machines change, and `touched` of those whose files do."""
+    earlier = {what_it_says(problem) for problem in broken(before)}
     # What was not read before either is a constant, under any applier's name. The accounting reports its changes.
     constant = {text for rule, _, text in earlier if rule == "unread"}
-    kept, needed = set[Finding](), set[Finding]()
-    for applier in (each for each in after.subjects if each.label in sources.labels):
-        own = [*applier.problems]
-        if not applier.label.startswith("folder "):  # its files are not known to be applied together
-            own += [each for path in applier.files for each in after.sources.problems.get(path, [])]
-        errors = [each for each in own if each.level is Level.ERROR]
-        if applier.label in sources.direct and applier.label in concerned:
-            kept.update(each for each in own if each.level is Level.ERROR or what_it_says(each)[2] not in constant)
-        kept.update(each for each in errors if applier.label in accounting.touched or what_it_says(each) not in earlier)
-        if (rolling or unlisted) and not any(map(has_machines, applier.objects)):  # else it is that of another cluster
-            needed.update(errors)
+    for applier in appliers:
+        for problem in _problems_of(after, applier):
+            if problem.level is Level.ERROR:
+                if applier.label in changing or applier.label in touched or what_it_says(problem) not in earlier:
+                    yield problem
+            elif applier.label in changing and what_it_says(problem)[2] not in constant:
+                yield problem
+
+
+def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[Finding]:
+    for applier in appliers:
+        if not any(map(has_machines, applier.objects)):  # else it is that of another cluster
+            yield from (problem for problem in _problems_of(tree, applier) if problem.level is Level.ERROR)
+
+
+def _problems_of(tree: Tree, applier: Applier) -> Iterator[Finding]:
+    yield from applier.problems
+    if not applier.label.startswith("folder "):  # its files are not known to be applied together
+        for path in applier.files:
+            yield from tree.sources.problems.get(path, ())
+
+
+def _of_changed_files(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[Finding]:
     for path, problems in after.sources.problems.items():
+        if path not in changed:
+            continue
         # A kustomization or an applier may bring or patch any object.
         is_unknown = os.path.basename(path) in FILE_NAMES or BRINGS.search(after.sources.text(path) or "")
-        is_relevant = is_unknown or _may_be_relevant(after, path) or _had_any(before, path)
-        kept.update(problems if path in accounting.commits.changed and is_relevant else ())
-    for each in every:
-        yield (replace(each, level=Level.WARNING), True) if each in needed - kept else (each, each in kept)
+        if is_unknown or _may_be_relevant(after, path) or _had_any(before, path):
+            yield from problems
 
 
 def _had_any(tree: Tree, path: str) -> bool:

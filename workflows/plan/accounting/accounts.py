@@ -13,13 +13,14 @@ from workflows.plan.accounting.differences import differences
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
 from workflows.plan.accounting.loose import loose
 from workflows.plan.accounting.machines import Machines, of_controllers
-from workflows.plan.accounting.model import Account, Blind, Difference, Doubt, Range, Status, doubt_about
+from workflows.plan.accounting.model import Account, Blind, Difference, Doubt, Range, Side, Status, doubt_about
 from workflows.plan.accounting.programs import deploying
 from workflows.plan.accounting.readers import Reader, readers
 from workflows.plan.accounting.steering import IMAGE_AUTOMATION
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.findings import Finding
-from workflows.verify.objects import Object, grouped
+from workflows.verify.objects import Object
+from workflows.yamls.located import Place
 
 Entry = Account | Difference | Doubt | Finding
 
@@ -41,10 +42,14 @@ class Accounting:
         self._read: dict[str, Account] = {}
         """The account of each file that has been followed, unless a difference or a doubt says more."""
         self._seen: set[tuple[int, int, Blind | None]] = set()
-        trees = commits.after, commits.before
-        self._consumers = [Consumers(tree) for tree in trees]
-        self._charts = {id(tree): ChartJudge(tree) for tree in trees}
-        self._made = grouped((each.by.root.place, (tree, each)) for tree in trees for each in tree.appliers if each.by)
+        self._consumers = [Consumers(tree) for tree in commits.trees]
+        self._charts = {id(tree): ChartJudge(tree) for tree in commits.trees}
+        self._rendered_from: dict[Place, list[Side]] = {}
+        """The appliers by the place of their manifest. An ApplicationSet has several."""
+        for tree in commits.trees:
+            for applier in tree.appliers:
+                if applier.by:
+                    self._rendered_from.setdefault(applier.by.root.place, []).append((tree, applier))
 
     def follow(self) -> None:
         """Follow every changed file."""
@@ -55,74 +60,89 @@ class Accounting:
 
     def add(self, doubt: Doubt, about: Iterable[Object]) -> None:
         """Record a rule's doubt for the files that have changed these objects."""
-        ids = set(map(id, about))
-        causes = (each.files for each in self.differences if not ids.isdisjoint(map(id, each.versions)))
-        self._take([replace(doubt, files=doubt.files.union(*causes))])
+        identities = {id(item) for item in about}
+        files = doubt.files
+        for difference in self.differences:
+            if any(id(version) in identities for version in difference.versions):
+                files |= difference.files
+        self._weigh(replace(doubt, files=files))
 
     def _entries(self) -> Iterator[Entry]:
-        """Each entry is taken before the next is made, so that the last loop knows which files are left."""
-        commits, whole = self.commits, dict[Reader, Blind]()
-        every = readers(commits)
-        for reader in (each for each in every if each.files or each.is_edited):
+        """Each entry is taken before the next is made, so that the last step knows which files are left."""
+        all_readers = readers(self.commits)
+        blind_readers: dict[Reader, Blind] = {}
+        for reader in all_readers:
+            if not (reader.files or reader.is_edited):
+                continue
             self.touched.add(reader.applier.label)
-            why = f"changes no object of {reader.applier.label}"
-            yield from (Account(path, Status.UNDERSTOOD, why) for path in reader.files)
-            found = appliers.of_applier(commits, reader)
-            if isinstance(found, Blind):
-                whole[reader] = found
-            elif found:
-                yield found
-        yield from differences(commits, every, whole)
-        yield from config_files(commits)
-        programs = cache(partial(deploying, commits))
+            for path in reader.files:
+                yield Account(path, Status.UNDERSTOOD, f"changes no object of {reader.applier.label}")
+            uncertainty = appliers.of_applier(self.commits, reader)
+            if isinstance(uncertainty, Blind):
+                blind_readers[reader] = uncertainty
+            elif uncertainty:
+                yield uncertainty
+        yield from differences(self.commits, all_readers, blind_readers)
+        yield from config_files(self.commits)
+        yield from self._remaining_files()
+
+    def _remaining_files(self) -> Iterator[Entry]:
+        commits = self.commits
+        programs = cache(partial(deploying, commits))  # it reads every script, and most ranges change none
         for path in commits.changed:
             problems = commits.after.sources.problems.get(path) or commits.before.sources.problems.get(path)
-            if problems and path in self._read:
-                yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
-            elif path not in self._read:
+            if path not in self._read:
                 yield from loose(commits, path, programs)
+            elif problems:
+                yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
 
     def _take(self, entries: Iterable[Entry]) -> None:
         for first in entries:
-            ahead = [first]
-            for entry in ahead:
+            queue = [first]
+            for entry in queue:  # grows by what follows from a difference
                 if isinstance(entry, Account):
                     self._read.setdefault(entry.path, entry)
                 elif isinstance(entry, Finding):
                     self.findings.append(entry)
                 elif isinstance(entry, Doubt):
                     self._weigh(entry)
-                elif (key := (id(entry.applier), id(entry.item), entry.blind)) not in self._seen:
-                    self._seen.add(key)
-                    self.differences.append(entry)
-                    ahead += self._followed(entry)
+                else:
+                    key = id(entry.applier), id(entry.item), entry.blind
+                    if key not in self._seen:  # objects can depend on each other in a cycle
+                        self._seen.add(key)
+                        self.differences.append(entry)
+                        queue += self._followed(entry)
 
     def _followed(self, difference: Difference) -> Iterator[Doubt | Difference]:
-        item, role = difference.item, role_of(difference.item)
+        role = role_of(difference.item)
         charts = self._charts[id(self.commits.after)]
         if all(map(charts.is_harmless_add_on, difference.versions)):
-            self.assumed.setdefault(str(item), set()).update(difference.files)
+            self.assumed.setdefault(str(difference.item), set()).update(difference.files)
         elif role is Role.MACHINE:
             yield from self.machines.doubts(difference)
         elif role is Role.APPLIER:
-            made = [each for version in difference.versions for each in self._made.get(version.root.place, ())]
-            yield from appliers.of_manifest(self.commits, difference, made)
+            rendered: list[Side] = []
+            for version in difference.versions:
+                rendered += self._rendered_from.get(version.root.place, ())
+            yield from appliers.of_manifest(self.commits, difference, rendered)
         elif role is Role.UNKNOWN:
             yield doubt_about(difference, f"{difference.verb}, and plan does not know this kind")
         elif role is not Role.ORCHESTRATOR:
-            if role is not Role.SOURCE and item.name != SETTINGS and any(map(names_machines, difference.versions)):
+            yield from self._indirect_effects(difference)
+
+    def _indirect_effects(self, difference: Difference) -> Iterator[Doubt | Difference]:
+        """Follow an object that is no machine itself: a source, data, or a part of an application."""
+        versions = zip(self._consumers, (difference.after, difference.before), strict=True)
+        ends = [(consumers, applied) for consumers, applied in versions if applied]
+        if role_of(difference.item) is not Role.SOURCE:  # a source acts only through what uses it
+            # Argo CD's settings name Cluster API in their health checks, so `Consumers` judges them by key.
+            if difference.item.name != SETTINGS and any(map(names_machines, difference.versions)):
                 yield doubt_about(difference, f"{difference.verb}, and names Cluster API, a provider or a host")
-            if role is not Role.SOURCE:
-                for consumers, applied in zip(self._consumers, (difference.now, difference.was), strict=True):
-                    yield from consumers.of_workloads(difference, applied) if applied else ()
-            is_removed = difference.now is None or bool(difference.blind and difference.blind.may_delete)
-            if (
-                role is not Role.APPLICATION
-                or item.group == IMAGE_AUTOMATION
-                or (item.kind == "Namespace" and is_removed)
-            ):
-                for consumers, applied in zip(self._consumers, (difference.now, difference.was), strict=True):
-                    yield from consumers.of(difference, applied) if applied else ()
+            for consumers, applied in ends:
+                yield from consumers.of_workloads(difference, applied)
+        if _has_dependents(difference):
+            for consumers, applied in ends:
+                yield from consumers.of(difference, applied)
 
     def _weigh(self, doubt: Doubt) -> None:
         """Keep the doubt, unless all that may differ is listed as unrelated or is the chart of an application."""
@@ -150,30 +170,53 @@ class Accounting:
                 paths.update(appliers.unrendered_paths(tree, applier, doubt.files))
                 for item in applier.objects:
                     paths.add(item.path)
-                    sides += self._made.get(item.root.place, ())
+                    sides += self._rendered_from.get(item.root.place, ())
         return paths or {doubt.affects.path if doubt.affects else doubt.at.path}
 
     def accounts(self) -> list[Account]:
         """Return the status of each changed file. The worst entry decides."""
-        found = dict(self._read)
-        for path, several in grouped((path, each.item) for each in self.differences for path in each.files).items():
-            harmless = all(role_of(each) in (Role.APPLICATION, Role.DATA) for each in several)
-            kinds = few(sorted({each.kind for each in several}))
-            found[path] = Account(path, Status.UNRELATED if harmless else Status.UNDERSTOOD, f"changes {kinds}")
-        of_machines = {
-            path
-            for each in self.differences
-            if role_of(each.item) is Role.MACHINE and each.applier.reached and str(each.item) not in self.assumed
-            for path in each.files
-        }
-        for path in {path for doubt in self._silenced for path in doubt.files} - of_machines:
-            found[path] = Account(path, Status.UNRELATED, "all that it may change is listed as unrelated")
-        for name, paths in self.assumed.items():
-            why = f"{name} is not rendered, and is assumed to be an application"
-            found |= {path: Account(path, Status.UNRELATED, why) for path in paths - of_machines}
-        for doubt in reversed(self.doubts):
+        by_path = dict(self._read)
+        for account in (*self._of_differences(), *self._of_dismissed_doubts(), *self._of_doubts()):
+            by_path[account.path] = account
+        return [by_path[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]
+
+    def _of_differences(self) -> Iterator[Account]:
+        changed_objects: dict[str, list[Object]] = {}
+        for difference in self.differences:
+            for path in difference.files:
+                changed_objects.setdefault(path, []).append(difference.item)
+        for path, items in changed_objects.items():
+            is_harmless = all(role_of(item) in (Role.APPLICATION, Role.DATA) for item in items)
+            kinds = few(sorted({item.kind for item in items}))
+            yield Account(path, Status.UNRELATED if is_harmless else Status.UNDERSTOOD, f"changes {kinds}")
+
+    def _of_dismissed_doubts(self) -> Iterator[Account]:
+        # A file that also changes an applied Cluster API object is not unrelated.
+        of_machines: set[str] = set()
+        for difference in self.differences:
+            is_machine = role_of(difference.item) is Role.MACHINE and str(difference.item) not in self.assumed
+            if is_machine and difference.applier.reached:
+                of_machines |= difference.files
+        for doubt in self._silenced:
+            for path in doubt.files - of_machines:
+                yield Account(path, Status.UNRELATED, "all that it may change is listed as unrelated")
+        for chart, paths in self.assumed.items():
+            for path in paths - of_machines:
+                yield Account(path, Status.UNRELATED, f"{chart} is not rendered, and is assumed to be an application")
+
+    def _of_doubts(self) -> Iterator[Account]:
+        for doubt in reversed(self.doubts):  # so that a file keeps its first doubt
             is_named = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
             why = doubt.text if is_named else f"{doubt.name}: {doubt.text}"
-            causes = doubt.files or self.commits.changed  # such as a folder from which an Application is generated
-            found |= {path: Account(path, Status.UNREAD, why) for path in causes}
-        return [found[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]
+            # A cause may be no file, such as a folder from which an Application is generated.
+            for path in doubt.files or self.commits.changed:
+                yield Account(path, Status.UNREAD, why)
+
+
+def _has_dependents(difference: Difference) -> bool:
+    item = difference.item
+    if role_of(item) is not Role.APPLICATION or item.group == IMAGE_AUTOMATION:
+        return True
+    # A Namespace affects its objects only by being deleted.
+    may_be_deleted = difference.after is None or bool(difference.blind and difference.blind.may_delete)
+    return item.kind == "Namespace" and may_be_deleted

@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from workflows.plan.accounting.builds import copies_values
-from workflows.plan.accounting.fields import is_under, leaves, meaningful
+from workflows.plan.accounting.fields import is_under, leaves, meaningful, plain_at
 from workflows.plan.accounting.model import Blind, Difference, Doubt, Paths, Range, Side, doubt_about
-from workflows.plan.accounting.readers import Reader
+from workflows.plan.accounting.readers import Reader, has_chart
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.edits.values import Path, dotted
 from workflows.verify.kustomize.build import Build
@@ -19,8 +19,11 @@ def _of_spec(names: str) -> tuple[str, ...]:
     return tuple(f"spec.{name}" for name in names.split())
 
 
-def _of_sources(names: str) -> tuple[str, ...]:
-    return tuple(f"spec.{at}.{name}" for at in ("source", "sources.*") for name in names.split())
+def _of_sources(names: str) -> list[str]:
+    fields = []
+    for name in names.split():
+        fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
+    return fields
 
 
 TIMING = (
@@ -52,7 +55,7 @@ def unrendered(tree: Tree, applier: Applier) -> str:
             return "a plugin makes its objects"
         if build.is_chart and (why := _of_chart(tree, applier, build)):
             return why
-        if build.partial or any(each.root.at("secretFrom") for each in build.generators):
+        if build.partial or any(generator.root.at("secretFrom") for generator in build.generators):
             return "its build has a chart, a generator or a remote part that is not rendered"
     return f"not all its sources are rendered ({applier.elsewhere})" if applier.elsewhere else ""
 
@@ -85,91 +88,130 @@ def _of_chart(tree: Tree, applier: Applier, build: Build) -> str:
 
 def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
     """Return a doubt if the applier may apply unknown objects, or else why its known objects may differ unseen."""
-    fields = _edited(reader)
-    is_redirected = bool(fields) or (reader.is_edited and len(reader.sides) == 1)
+    fields = _edited_fields(reader)
+    is_added_or_removed = reader.is_edited and len(reader.sides) == 1
+    is_redirected = bool(fields) or is_added_or_removed
     if not (reader.files or is_redirected):
         return None
-    label, files = reader.applier.label, reader.files | reader.upstream
-    what, is_firm = _what(reader, fields), is_redirected and any(applies_machines(each) for _, each in reader.sides)
-    why = next(filter(None, (unrendered(*side) for side in reader.sides)), "") or _stale_chart(commits, reader)
-    # A manifest beside unrendered ones changes only itself, unless kustomize copies its values.
-    is_contained = not is_redirected and reader.files == reader.resources and not any(map(_copies, reader.sides))
-    if why and not is_contained:
-        return Doubt(label, reader.at, f"{what}, and {why}", files, is_firm=is_firm, sides=reader.sides)
-    by = reader.applier.by
-    is_removed_application = by is not None and by.kind == "Application" and reader.is_edited and reader.now is None
-    if is_removed_application and any(each.is_host for each in reader.applier.objects):
+    label = reader.applier.label
+    files = reader.files | reader.upstream
+    is_firm = is_redirected and any(applies_machines(applier) for _, applier in reader.sides)
+
+    why = _why_unrendered(commits, reader)
+    if why and (is_redirected or _reaches_unrendered_objects(reader)):
+        text = f"{_describe_change(reader, fields)}, and {why}"
+        return Doubt(label, reader.at, text, files, is_firm=is_firm, sides=reader.sides)
+    if _is_removed_application(reader) and any(item.is_host for item in reader.applier.objects):
         text = "is removed, and deletes its hosts if it has Argo CD's finalizer in the cluster"
         return Doubt(label, reader.at, text, files, is_firm=True)
-    for path in (each for each in fields if not is_under(each, _FOLLOWED)):
+    for path in fields:
+        if is_under(path, _FOLLOWED):
+            continue
         text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
-        if is_under(path, _OF_THE_CONTENT) or any(build.is_chart for build in reader.applier.builds):
+        if is_under(path, _OF_THE_CONTENT) or has_chart(reader.applier):  # either can bring other objects
             return Doubt(label, reader.at, text, reader.upstream, is_firm=is_firm, sides=reader.sides)
         return Blind(label, reader.at, text, reader.upstream)
     return None
 
 
+def _why_unrendered(commits: Range, reader: Reader) -> str:
+    for tree, applier in reader.sides:
+        if why := unrendered(tree, applier):
+            return why
+    return _stale_chart(commits, reader)
+
+
+def _is_removed_application(reader: Reader) -> bool:
+    manifest = reader.applier.by
+    return reader.after is None and manifest is not None and manifest.kind == "Application"
+
+
 def applies_machines(applier: Applier) -> bool:
-    return any(has_machines(each) or each.is_host for each in applier.objects)
+    return any(has_machines(item) or item.is_host for item in applier.objects)
 
 
-def _copies(side: tuple[Tree, Applier]) -> bool:
-    return any(copies_values(side[0], build) for build in side[1].builds)
+def _reaches_unrendered_objects(reader: Reader) -> bool:
+    """A manifest beside unrendered ones changes only itself, unless kustomize copies its values."""
+    for tree, applier in reader.sides:
+        if any(copies_values(tree, build) for build in applier.builds):
+            return True
+    return reader.files != reader.resources
 
 
-def _edited(reader: Reader) -> list[Path]:
-    if not (reader.is_edited and reader.now and reader.now.by and reader.was and reader.was.by):
+def _edited_fields(reader: Reader) -> list[Path]:
+    manifests = [applier.by for _, applier in reader.sides if applier.by]
+    if not reader.is_edited or len(manifests) < 2:
         return []
-    return [path for path in meaningful(reader.now.by, reader.was.by) if not is_under(path, TIMING)]
+    return [path for path in meaningful(*manifests) if not is_under(path, TIMING)]
 
 
-def _what(reader: Reader, fields: list[Path]) -> str:
+def _describe_change(reader: Reader, fields: list[Path]) -> str:
     if fields:
         shown = fields[0][:2] if "values" in fields[0][:2] else fields[0][:4]  # the keys of values may be secret
         return f"{dotted(shown)} has changed"
     if reader.is_edited and len(reader.sides) == 1:
-        return "is new" if reader.now else "is removed"
+        return "is new" if reader.after else "is removed"
     return f"{min(reader.files - reader.resources or reader.files)} has changed"
 
 
 def _stale_chart(commits: Range, reader: Reader) -> str:
     """Return why the two renderings of a chart may not be what the applier has and gets."""
-    by = reader.applier.by
-    is_by_version = (
-        by and by.kind == "HelmRelease" and by.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
-    )
-    for folder in {build.folder for _, applier in reader.sides for build in applier.builds if build.is_chart}:
-        if any(commits.after.charts.of(alias) == folder for alias in commits.aliases):
-            return "the chart has a symlink to it"
-        for path in (each for each in reader.files if each.rpartition("/")[2] in _DEPENDENCIES):
-            if _has_changed(commits, path, "dependencies"):
-                return "the dependencies of the chart are not fetched"
-            if is_by_version and applies_machines(reader.applier) and _has_changed(commits, path, "version"):
-                return "Flux then applies every change since the last version of the chart"
+    folders = set()
+    for _, applier in reader.sides:
+        folders |= {build.folder for build in applier.builds if build.is_chart}
+    if not folders:
+        return ""
+    if any(commits.after.charts.of(alias) in folders for alias in commits.aliases):
+        return "the chart has a symlink to it"
+    # Earlier commits may have changed the machines without raising the version.
+    may_be_behind = _waits_for_a_version(reader.applier) and applies_machines(reader.applier)
+    for path in sorted(reader.files):
+        if os.path.basename(path) not in _DEPENDENCIES:
+            continue
+        if _has_changed(commits, path, "dependencies"):
+            return "the dependencies of the chart are not fetched"
+        if may_be_behind and _has_changed(commits, path, "version"):
+            return "Flux then applies every change since the last version of the chart"
     return ""
 
 
+def _waits_for_a_version(applier: Applier) -> bool:
+    if applier.by is None or applier.by.kind != "HelmRelease":
+        return False
+    return applier.by.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
+
+
 def _has_changed(commits: Range, path: str, key: str) -> bool:
-    documents = (tree.sources.documents(path) or () for tree in (commits.after, commits.before))
-    now, was = ([node.plain() for each in several if (node := each.at(key))] for several in documents)
-    return now != was
+    def values_in(tree: Tree) -> list[object]:
+        return [plain_at(document, key) for document in tree.sources.documents(path) or () if document.at(key)]
+
+    return values_in(commits.after) != values_in(commits.before)
 
 
-def of_manifest(commits: Range, difference: Difference, made: list[tuple[Tree, Applier]]) -> Iterator[Doubt]:
-    """Yield the doubt about an applier's manifest. `made` are the appliers that were rendered from it.
+def of_manifest(commits: Range, difference: Difference, rendered: list[Side]) -> Iterator[Doubt]:
+    """Yield the doubt about an applier's manifest. `rendered` are the appliers that were rendered from it.
 
     `of_applier` judges those, so this is about what they do not cover.
     """
-    is_firm = any(applies_machines(each) for _, each in made)
-    if difference.blind or not made:
+    if difference.blind or not rendered:
         text = f"{difference.verb}, and nothing in this tree shows what it applies"
-        yield replace(doubt_about(difference, text), is_firm=is_firm, sides=made or _unapplied(commits, difference))
-    elif difference.item.kind == "ApplicationSet":
-        is_open = any(each.elsewhere or (each.by and "{{" in repr(each.by.root.plain())) for _, each in made)
-        edited = meaningful(*difference.versions) if difference.now and difference.was else {}
-        if is_open or not all(is_under(path, _of_spec("generators template")) for path in edited):
-            text = f"{difference.verb}, and not all that it generates is rendered"
-            yield replace(doubt_about(difference, text), is_firm=is_firm, sides=made)
+    elif difference.item.kind == "ApplicationSet" and not _is_set_rendered(difference, rendered):
+        text = f"{difference.verb}, and not all that it generates is rendered"
+    else:
+        return
+    is_firm = any(applies_machines(applier) for _, applier in rendered)
+    yield replace(doubt_about(difference, text), is_firm=is_firm, sides=rendered or _unapplied(commits, difference))
+
+
+def _is_set_rendered(difference: Difference, rendered: list[Side]) -> bool:
+    for _, applier in rendered:
+        has_open_parameter = applier.by is not None and "{{" in repr(applier.by.root.plain())
+        if applier.elsewhere or has_open_parameter:
+            return False
+    if not difference.is_edit:
+        return True
+    # Only these two fields show in the generated Applications.
+    return all(is_under(path, _of_spec("generators template")) for path in meaningful(*difference.versions))
 
 
 def _unapplied(commits: Range, difference: Difference) -> list[Side]:

@@ -7,7 +7,7 @@ import os
 from collections.abc import Iterator
 from typing import Any
 
-from workflows.plan.accounting.fields import is_same, leaves
+from workflows.plan.accounting.fields import is_same, leaves, plain_at
 from workflows.plan.accounting.model import Account, Doubt, Range, Status
 from workflows.verify.findings import Finding, warning
 from workflows.verify.generated import CONFIG_FILE, export_of, is_generated
@@ -21,32 +21,54 @@ Values = dict[tuple[str, str, str], Any]
 
 
 def config_files(commits: Range) -> Iterator[Account | Doubt | Finding]:
-    trees = commits.after, commits.before
-    for path in sorted({each.place.path for tree in trees for each in tree.documents if _is_config(each)}):
-        now, was = (next(iter(tree.sources.documents(path) or ()), Node({}, Place(path, 1))) for tree in trees)
-        files = commits.among([path, *_named(now), *_named(was)])
-        if not files or any(path in tree.sources.problems for tree in trees):
-            continue
-        yield from (Account(each, Status.UNDERSTOOD, "an input of `export`") for each in files)
-        wanted, earlier = _wanted(commits.after, now), _wanted(commits.before, was)
-        exported, had = _exported(commits.after), _exported(commits.before)
-        stale = [
-            key for key in wanted | earlier if wanted.get(key) != earlier.get(key) and exported.get(key) == had.get(key)
-        ]
-        text = "has changed, but the exported manifests have not"
-        if stale:
-            text = f"the {stale[0][2]} of {stale[0][1]} {text}; exporting it may replace or delete machines"
-        finding = warning("unread", path, now.place, text, next=export_of(path))
-        if stale:
-            yield Doubt(path, now.place, text, files, is_firm=True, finding=finding)
-        elif not is_same(now, was) and not any(is_generated(commits.after.sources, each) for each in commits.changed):
-            yield finding
+    documents = *commits.after.documents, *commits.before.documents
+    for path in sorted({document.place.path for document in documents if _is_config(document)}):
+        yield from _of_config(commits, path)
+
+
+def _of_config(commits: Range, path: str) -> Iterator[Account | Doubt | Finding]:
+    config = _config_in(commits.after, path)
+    old_config = _config_in(commits.before, path)
+    files = commits.among([path, *_named(config), *_named(old_config)])
+    if not files:
+        return
+    if any(path in tree.sources.problems for tree in commits.trees):  # without an account, it stays unread
+        return
+    for file in files:
+        yield Account(file, Status.UNDERSTOOD, "an input of `export`")
+    text = "has changed, but the exported manifests have not"
+    if setting := _unexported_setting(commits, config, old_config):
+        text = f"{setting} {text}; exporting it may replace or delete machines"
+        finding = warning("unread", path, config.place, text, next=export_of(path))
+        yield Doubt(path, config.place, text, files, is_firm=True, finding=finding)
+    elif not is_same(config, old_config):  # the setting shapes no machine, so this is no doubt
+        is_exported = any(is_generated(commits.after.sources, file) for file in commits.changed)
+        if not is_exported:
+            yield warning("unread", path, config.place, text, next=export_of(path))
+
+
+def _config_in(tree: Tree, path: str) -> Node:
+    documents = tree.sources.documents(path)
+    return documents[0] if documents else Node({}, Place(path, 1))
+
+
+def _unexported_setting(commits: Range, config: Node, old_config: Node) -> str:
+    """Name the first setting of machines that has changed while its manifest has not. Empty if there is none."""
+    wanted = _wanted(commits.after, config)
+    wanted_before = _wanted(commits.before, old_config)
+    exported = _exported(commits.after)
+    exported_before = _exported(commits.before)
+    for key in wanted | wanted_before:
+        if wanted.get(key) != wanted_before.get(key) and exported.get(key) == exported_before.get(key):
+            _, pool, part = key
+            return f"the {part} of {pool}"
+    return ""
 
 
 def _is_config(document: Node) -> bool:
     """Under another name than the default, the values of a chart could look like one, so more must fit."""
     is_named = os.path.basename(document.place.path) == CONFIG_FILE
-    clusters = [each for each in document.items("clusters") if is_named or each.at("infrastructure", "machines")]
+    clusters = [entry for entry in document.items("clusters") if is_named or entry.at("infrastructure", "machines")]
     return bool(clusters and not document.at("kind"))
 
 
@@ -62,43 +84,50 @@ def _beside(config: Node, name: str) -> str:
 
 
 def _wanted(tree: Tree, config: Node) -> Values:
-    def patch(entry: Node) -> Any:
-        text = tree.sources.text(_beside(config, entry.text("file"))) if entry.at("file") else None
-        return repr(entry.plain()) if text is None else (text, entry.text("keepBom"))
-
-    found: Values = {}
-    defaults = config.entries("defaults")
-    for cluster in (each for each in config.items("clusters") if each.at("overlay")):
+    values: Values = {}
+    for cluster in config.items("clusters"):
+        if not cluster.at("overlay"):  # its pools are not exported
+            continue
+        namespace = cluster.text("namespace") or "default"
         for pool in filter(None, (cluster.at("controlPlane"), *cluster.items("workers"))):
-            own = {key: node.plain() for key, node in (defaults | pool.entries()).items()}
-            patches = [
-                patch(each) for part in (config.at("defaults"), pool) if part for each in part.items("strategicPatches")
-            ]
-            parts = {
-                "cluster": cluster.text("name"),
-                "version": own.get("version"),
-                "size": own.get("replicas"),
-                "machine template": (own.get("machineTemplate"), cluster.text("infrastructure", "templates")),
-                "Talos configuration": (own.get("talosVersion"), own.get("imageFactory"), patches),
-            }
-            found |= {
-                (cluster.text("namespace") or "default", pool.text("name"), name): each for name, each in parts.items()
-            }
-    return found
+            for part, value in _wanted_parts(tree, config, cluster, pool).items():
+                values[namespace, pool.text("name"), part] = value
+    return values
+
+
+def _wanted_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[str, Any]:
+    settings = {key: node.plain() for key, node in (config.entries("defaults") | pool.entries()).items()}
+    patches = []
+    for entry in (*config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")):
+        text = tree.sources.text(_beside(config, entry.text("file"))) if entry.at("file") else None
+        patches.append(repr(entry.plain()) if text is None else (text, entry.text("keepBom")))
+    return {
+        "cluster": cluster.text("name"),
+        "version": settings.get("version"),
+        "size": settings.get("replicas"),
+        "machine template": (settings.get("machineTemplate"), cluster.text("infrastructure", "templates")),
+        "Talos configuration": (settings.get("talosVersion"), settings.get("imageFactory"), patches),
+    }
 
 
 def _exported(tree: Tree) -> Values:
-    pools = (item for item in tree.written if item.is_pool and is_generated(tree.sources, item.path))
-    return {(item.namespace, item.name, name): value for item in pools for name, value in _parts(item).items()}
+    values: Values = {}
+    for item in tree.written:
+        if item.is_pool and is_generated(tree.sources, item.path):
+            for part, value in _exported_parts(item).items():
+                values[item.namespace, item.name, part] = value
+    return values
 
 
-def _parts(pool: Object) -> dict[str, Any]:
+def _exported_parts(pool: Object) -> dict[str, Any]:
     references = list(references_of(pool))
-    config = pool.root.at(*(pool.adapter.config_path if pool.adapter else CONFIG))
+    clusters = [reference.name for reference in references if reference.kind == "Cluster"]
+    templates = [str(reference) for reference in references if reference.kind.endswith("MachineTemplate")]
+    config_path = pool.adapter.config_path if pool.adapter else CONFIG
     return {
-        "cluster": [each.name for each in references if each.kind == "Cluster"],
+        "cluster": clusters,
         "version": pool.root.text("spec", "version") or pool.root.text("spec", "template", "spec", "version"),
         "size": pool.root.text("spec", "replicas"),
-        "machine template": [str(each) for each in references if each.kind.endswith("MachineTemplate")],
-        "Talos configuration": config and config.plain(),
+        "machine template": templates,
+        "Talos configuration": plain_at(pool.root, *config_path),
     }

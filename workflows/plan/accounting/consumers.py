@@ -1,20 +1,22 @@
 """Follow a changed ConfigMap, Secret, Flux source or Namespace to what depends on it."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
+from typing import TypeVar
 
 from workflows.plan.accounting import steering
 from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
 from workflows.plan.accounting.builds import variable_uses
 from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
-from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about
+from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about, namespace_of
+from workflows.plan.accounting.readers import has_chart, supplied_to
 from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.generators import HASHED
-from workflows.verify.objects import Object, grouped, same_namespace
+from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules.references import secrets_of
 from workflows.verify.tree import Applied, Tree, brings_appliers, name_of
 from workflows.yamls.located import Node
@@ -25,7 +27,8 @@ _OF_ARGO_CD = "argocd.argoproj.io/secret-type"
 _NAMING_OTHERS = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
 """The fields of machine objects that name no ConfigMap or Secret."""
 
-Found = Iterator[Doubt | Difference]
+Effects = Iterator[Doubt | Difference]
+T = TypeVar("T")
 
 
 class Consumers:
@@ -34,7 +37,7 @@ class Consumers:
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
 
-    def of(self, difference: Difference, applied: Applied) -> Found:
+    def of(self, difference: Difference, applied: Applied) -> Effects:
         """Yield a doubt for each unrendered consumer, and a difference for each object that may now differ unseen.
 
         `applied` is the version of the changed object in this commit.
@@ -49,34 +52,41 @@ class Consumers:
         else:
             yield from self._of_data(difference, applied)
 
-    def of_workloads(self, difference: Difference, applied: Applied) -> Found:
-        """Yield a doubt if the object is, or configures, a workload of which another part names machines.
+    def of_workloads(self, difference: Difference, applied: Applied) -> Effects:
+        """Follow an object that is, or configures, a workload: to what that steers, and to its other parts.
 
         A Job may have its script in one ConfigMap, and its parameters in its own manifest or in another.
         """
         item = applied[1]
+        workloads = []
         if role_of(item) is Role.DATA:
-            users = (each for name in sorted(_names(item)) for each in self._workloads.get(name, ()))
-            workloads = [each for each in users if _are_neighbours(applied, each)]
-        else:
-            workloads = [applied] if _is_workload(item) else []
+            workloads = _neighbours(applied, _looked_up(self._workloads, _names(item)))
+        elif _is_workload(item):
+            workloads = [applied]
         for workload in workloads:
-            yield from (_unseen(difference, target) for target in steering.by_workload(self._tree, workload))
+            for target in steering.by_workload(self._tree, workload):
+                yield _unseen(difference, target)
             if workload is applied and names_machines(item):  # that is a doubt already
                 continue
-            data = (each for name in sorted(_strings(workload[1])) for each in self._data.get(name, ()))
-            for _, part in (workload, *(each for each in data if _are_neighbours(workload, each))):
-                if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
-                    text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
-                    yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=workload[1])
-                    break
+            part = self._part_that_names_machines(workload)
+            if part:
+                text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
+                yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=workload[1])
 
-    def _of_namespace(self, difference: Difference) -> Found:
+    def _part_that_names_machines(self, workload: Applied) -> Object | None:
+        data = _neighbours(workload, _looked_up(self._data, _strings(workload[1])))
+        for _, part in (workload, *data):
+            # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
+            if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
+                return part
+        return None
+
+    def _of_namespace(self, difference: Difference) -> Effects:
         """The rule `teardown` judges the Clusters and pools of a Namespace that is removed."""
         name = difference.item.name
         doubt = doubt_about(difference, "is removed, and may take its objects along")
         for applier, item in self._tree.applied:
-            if applier.key(item)[2] == name and (item.is_host or role_of(item) is Role.UNKNOWN):
+            if namespace_of((applier, item)) == name and (item.is_host or role_of(item) is Role.UNKNOWN):
                 yield replace(doubt, affects=item, is_firm=item.is_host)
         for applier in self._tree.appliers:
             if applier.by is None:
@@ -87,59 +97,67 @@ class Consumers:
             if loses_machines or (is_inside and unrendered(self._tree, applier)):
                 yield replace(doubt, affects=applier.by, is_firm=loses_machines, sides=[(self._tree, applier)])
 
-    def _of_source(self, difference: Difference, item: Object) -> Found:
-        is_edit = difference.now and difference.was and not difference.blind
-        if is_edit and all(is_under(path, (*TIMING, "apiVersion")) for path in meaningful(*difference.versions)):
+    def _of_source(self, difference: Difference, source: Object) -> Effects:
+        is_seen_edit = difference.is_edit and not difference.blind
+        if is_seen_edit and all(is_under(path, (*TIMING, "apiVersion")) for path in meaningful(*difference.versions)):
             return
-        appliers = [each for each in self._appliers.get(item.name, ()) if _refers(each, item)]
-        for applier in appliers:
-            yield replace(
-                self._doubt(difference, applier, "and plan does not fetch it"), is_firm=applies_machines(applier)
-            )
-        others = [each for each in self._mentions.get(item.name, ()) if role_of(each[1]) in (Role.SOURCE, Role.UNKNOWN)]
-        yield from (_unseen(difference, each) for each in others if each[1].key != item.key)
-        if is_edit and not appliers and not others:
+        is_used = False
+        for applier in self._appliers.get(source.name, ()):
+            if _refers(applier, source):
+                is_used = True
+                doubt = self._doubt(difference, applier, "and plan does not fetch it")
+                yield replace(doubt, is_firm=applies_machines(applier))
+        for owner, item in self._mentions.get(source.name, ()):
+            if role_of(item) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
+                is_used = True
+                if item.key != source.key:
+                    yield _unseen(difference, (owner, item))
+        if is_seen_edit and not is_used:
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
-    def _of_data(self, difference: Difference, applied: Applied) -> Found:
-        item, keys = applied[1], _changed_keys(difference)
+    def _of_data(self, difference: Difference, applied: Applied) -> Effects:
+        item = applied[1]
+        keys = _changed_keys(difference)
         if item.label(_OF_ARGO_CD) or (item.name == SETTINGS and not _are_health_checks(keys)):
             doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
             sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
             yield replace(doubt, sides=sides)
-        if keys == set():
+        if keys == set():  # no value differs, whereas None means that any may
             return
         names = _names(item)
-        for applier in dict.fromkeys(each for name in names for each in self._appliers.get(name, ())):
+        for applier in dict.fromkeys(_looked_up(self._appliers, names)):
             yield from self._for_applier(difference, applied, applier, keys)
-        for consumer in (each for name in names for each in self._mentions.get(name, ()) if each[1] is not item):
-            if _depends(difference, applied, consumer):
+        for consumer in _looked_up(self._mentions, names):
+            if consumer[1] is not item and _depends(difference, applied, consumer):
                 yield _unseen(difference, consumer)
         if keys:  # Flux may substitute them through a Kustomization that is not in this tree
-            yield from (_unseen(difference, each) for each, text in self._unfilled if _uses(text, keys))
-        if self._has_foreign_manifests and not any(name in self._mentioned_at_all for name in names):
+            for consumer, text in self._unfilled:
+                if _uses(text, keys):
+                    yield _unseen(difference, consumer)
+        if self._has_foreign_manifests and names.isdisjoint(self._mentioned_at_all):
             yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
 
-    def _for_applier(self, difference: Difference, applied: Applied, applier: Applier, keys: set[str] | None) -> Found:
+    def _for_applier(
+        self, difference: Difference, applied: Applied, applier: Applier, keys: set[str] | None
+    ) -> Effects:
         owner, item = applied
-        assert applier.by
         if self._has_its_own(applier, applied):
             return
         if why := unrendered(self._tree, applier):
             yield self._doubt(difference, applier, f"and {why}")
             return
-        for entry, found in (each for build in applier.builds for each in build.supplied):
-            if entry.text("name") not in _names(item) or (found and "" != owner.home != applier.home != ""):
-                continue  # another management cluster has an object of that name
-            if any(build.is_chart for build in applier.builds):
-                if difference.blind or not _is_rendered_with(found, item):
-                    yield self._doubt(difference, applier, "and the chart was not rendered with it")
-            elif difference.blind or not _is_rendered_with(found, item):
-                uses = variable_uses(applier)
-                yield from (_unseen(difference, (applier, each)) for each, texts in uses if _uses(str(texts), keys))
-            else:  # what is left after the substitution, such as a variable in a key
-                left = (each for each in applier.objects if keys and _uses(repr(each.root.plain()), keys))
-                yield from (_unseen(difference, (applier, each)) for each in left)
+        is_of_another_home = bool(owner.home and applier.home) and owner.home != applier.home
+        for entry, source in supplied_to(applier):
+            if entry.text("name") not in _names(item):
+                continue
+            if source and is_of_another_home:  # the applier's management cluster has its own object of that name
+                continue
+            is_rendered = not difference.blind and _is_rendered_with(source, item)
+            if not has_chart(applier):
+                for user in _users_of_variables(applier, keys, is_substituted=is_rendered):
+                    yield _unseen(difference, (applier, user))
+            elif not is_rendered:
+                yield self._doubt(difference, applier, "and the chart was not rendered with it")
 
     def _doubt(self, difference: Difference, applier: Applier, why: str) -> Doubt:
         assert applier.by
@@ -148,61 +166,100 @@ class Consumers:
 
     def _has_its_own(self, applier: Applier, applied: Applied) -> bool:
         """Return whether the applier's namespace has a namesake of an object of another. Else it may get a copy."""
-        (owner, item), own = applied, applier.by.namespace if applier.by else ""
-        if same_namespace(owner.key(item)[2], own):
+        assert applier.by
+        item = applied[1]
+        if same_namespace(namespace_of(applied), applier.by.namespace):
             return False
-        namesakes = self._tree.around(applier, name_of).get(item.name, ())
-        return any(each.kind == item.kind and by.key(each)[2] == own for by, each in namesakes)
+        for namesake in self._tree.around(applier, name_of).get(item.name, ()):
+            if namesake[1].kind == item.kind and namespace_of(namesake) == applier.by.namespace:
+                return True
+        return False
 
-    @cached_property
-    def _others(self) -> list[Applied]:
-        """Return the objects that can pass a change on, except the appliers."""
-        passing = (each for each in self._tree.applied if each[1].kind not in ("ConfigMap", "Secret"))
-        roles = Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN
-        return [each for each in passing if role_of(each[1]) in roles or each[1].kind == "ApplicationSet"]
+    def _index(
+        self, is_wanted: Callable[[Object], bool], names_of: Callable[[Object], set[str]]
+    ) -> dict[str, list[Applied]]:
+        index: dict[str, list[Applied]] = {}
+        for applier, item in self._tree.applied:
+            if is_wanted(item):
+                for name in names_of(item):
+                    index.setdefault(name, []).append((applier, item))
+        return index
 
     @cached_property
     def _mentions(self) -> dict[str, list[Applied]]:
-        return grouped((name, each) for each in self._others for name in _strings(each[1]))
+        return self._index(_passes_changes_on, _strings)
 
     @cached_property
     def _workloads(self) -> dict[str, list[Applied]]:
-        workloads = (each for each in self._tree.applied if _is_workload(each[1]))
-        return grouped((name, each) for each in workloads for name in _strings(each[1]))
+        return self._index(_is_workload, _strings)
 
     @cached_property
     def _data(self) -> dict[str, list[Applied]]:
-        data = (each for each in self._tree.applied if role_of(each[1]) is Role.DATA)
-        return grouped((name, each) for each in data for name in _names(each[1]))
+        return self._index(lambda item: role_of(item) is Role.DATA, _names)
 
     @cached_property
     def _appliers(self) -> dict[str, list[Applier]]:
-        return grouped((name, each) for each in self._tree.appliers if each.by for name in _strings(each.by))
+        index: dict[str, list[Applier]] = {}
+        for applier in self._tree.appliers:
+            if applier.by:
+                for name in _strings(applier.by):
+                    index.setdefault(name, []).append(applier)
+        return index
 
     @cached_property
     def _mentioned_at_all(self) -> set[str]:
-        return {name for _, item in self._tree.applied for name in _strings(item)}
+        names = set()
+        for _, item in self._tree.applied:
+            names |= _strings(item)
+        return names
 
     @cached_property
     def _unfilled(self) -> list[tuple[Applied, str]]:
-        unowned = (each for each in self._tree.applied if not each[0].by_flux)
-        texts = ((each, repr(each[1].root.plain())) for each in unowned if role_of(each[1]) is not Role.APPLICATION)
-        return [(each, text) for each, text in texts if "${" in text]
+        """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
+        unfilled = []
+        for applier, item in self._tree.applied:
+            if applier.by_flux or role_of(item) is Role.APPLICATION:
+                continue
+            text = repr(item.root.plain())
+            if "${" in text:
+                unfilled.append(((applier, item), text))
+        return unfilled
 
     @cached_property
     def _has_foreign_manifests(self) -> bool:
         """A chart takes its input from its values. Manifests from elsewhere may name any object."""
-        tree = self._tree
-        is_remote = any(build.remote for applier in tree.appliers for build in applier.builds)
-        return is_remote or any(not each.is_chart for each in tree.elsewhere) or brings_appliers(tree)
+        for applier in self._tree.appliers:
+            if any(build.remote for build in applier.builds):
+                return True
+        return any(not part.is_chart for part in self._tree.elsewhere) or brings_appliers(self._tree)
 
 
 def _is_workload(item: Object) -> bool:
     return (item.group in ("apps", "batch") or item.kind == "Pod") and role_of(item) is Role.APPLICATION
 
 
-def _are_neighbours(one: Applied, other: Applied) -> bool:
-    return same_namespace(one[0].key(one[1])[2], other[0].key(other[1])[2])
+def _passes_changes_on(item: Object) -> bool:
+    if item.kind in ("ConfigMap", "Secret"):  # they refer to nothing
+        return False
+    # Other appliers have their own index. An ApplicationSet may read a ConfigMap that its Applications do not name.
+    return role_of(item) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN) or item.kind == "ApplicationSet"
+
+
+def _looked_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
+    for name in sorted(names):
+        yield from index.get(name, ())
+
+
+def _neighbours(applied: Applied, candidates: Iterable[Applied]) -> list[Applied]:
+    return [other for other in candidates if same_namespace(namespace_of(applied), namespace_of(other))]
+
+
+def _users_of_variables(applier: Applier, keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
+    """Return the objects in which the variables may change something that the build does not show."""
+    if not is_substituted:
+        return [item for item, fields in variable_uses(applier) if _uses(str(fields), keys)]
+    # Only what the substitution has left is unseen, such as a variable in a key.
+    return [item for item in applier.objects if keys and _uses(repr(item.root.plain()), keys)]
 
 
 def _strings(item: Object) -> set[str]:
@@ -214,19 +271,24 @@ def _strings(item: Object) -> set[str]:
 
 def _names(item: Object) -> set[str]:
     """Return the object's name, those that it had before kustomize renamed it, and that of the Secret that it makes."""
-    made = item.root.text("spec", "target", "name"), item.root.text("spec", "template", "metadata", "name")
-    return {item.name, item.name.removesuffix(HASHED), *made, *(name for _, name in item.names)} - {""}
+    names = {item.name, item.name.removesuffix(HASHED)}
+    names.update(name for _, name in item.names)
+    names.add(item.root.text("spec", "target", "name"))  # of an ExternalSecret
+    names.add(item.root.text("spec", "template", "metadata", "name"))  # of a SealedSecret
+    return names - {""}
 
 
 def _changed_keys(difference: Difference) -> set[str] | None:
     """Return the keys whose values differ, or None if any may. SOPS keeps the ciphertext of an unchanged value."""
     if difference.blind or difference.item.kind not in ("ConfigMap", "Secret"):
         return None
-    if not (difference.now and difference.was):
-        return {key for field in _DATA for key in difference.item.root.entries(field)} or None
-    return {
-        str(path[1]) for path in edits(*(each.root for each in difference.versions)) if path[0] in _DATA and path[1:]
-    }
+    if difference.is_edit:
+        new, old = difference.versions
+        return {str(path[1]) for path in edits(new.root, old.root) if path[0] in _DATA and len(path) > 1}
+    keys: set[str] = set()
+    for field in _DATA:
+        keys.update(difference.item.root.entries(field))
+    return keys or None  # a controller may fill an empty one
 
 
 def _are_health_checks(keys: set[str] | None) -> bool:
@@ -239,38 +301,49 @@ def _uses(text: str, keys: set[str] | None) -> bool:
 
 def _refers(applier: Applier, source: Object) -> bool:
     assert applier.by
-    paths = ("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef")
-    references = filter(None, (applier.by.root.at("spec", *path) for path in paths))
-    return any((each.text("kind"), each.text("name")) == (source.kind, source.name) for each in references)
+    for path in (("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef")):
+        reference = applier.by.root.at("spec", *path)
+        if reference and reference.text("kind") == source.kind and reference.text("name") == source.name:
+            return True
+    return False
 
 
-def _is_rendered_with(found: Object | None, item: Object) -> bool:
-    if found is None or found.kind != item.kind or item.kind != "ConfigMap":
+def _is_rendered_with(source: Object | None, item: Object) -> bool:
+    if source is None or source.kind != item.kind or item.kind != "ConfigMap":  # a build reads no Secret
         return False
-    return is_same(*(each.root.at("data") or Node(None, each.root.place) for each in (found, item)))
+    absent = Node(None, item.root.place)
+    return is_same(source.root.at("data") or absent, item.root.at("data") or absent)
 
 
 def _depends(difference: Difference, applied: Applied, consumer: Applied) -> bool:
-    item, role = applied[1], role_of(consumer[1])
-    if role is Role.MACHINE:
-        is_generated = item.name.endswith(HASHED)  # its name follows its content, and kustomize may rewrite references
-        is_for_new_machines = difference.now is not None and item.name in secrets_of(consumer[1])
-        is_reference = item.name not in _of_other_kinds(consumer[1])
-        return is_generated or (difference.was is not None and is_reference and not is_for_new_machines)
-    if role is Role.DATA:
+    item, user = applied[1], consumer[1]
+    role = role_of(user)
+    if role is Role.DATA:  # an ExternalSecret depends on its store
         return item.kind.endswith("Store")
-    return role is not Role.SOURCE  # credentials do not change what a source has
+    if role is not Role.MACHINE:
+        return role is not Role.SOURCE  # credentials do not change what a source has
+    if item.name.endswith(HASHED):  # its name follows its content, and kustomize may rewrite references
+        return True
+    if difference.before is None:  # no machine was made with it
+        return False
+    if difference.after and item.name in secrets_of(user):  # only new machines get the content of a bootstrap Secret
+        return False
+    return item.name not in _of_other_kinds(user)
 
 
 def _of_other_kinds(item: Object) -> set[str]:
     """Return the strings that an object has only as a label, or as the name of its cluster or of another kind."""
-    known, unknown = set[str](), set[str]()
+    other_names = set()
+    possible_references = set()
     for path, value in leaves(item.root):
-        if isinstance(value, str) and path[0] != "metadata":
-            kind = item.root.text(*path[:-1], "kind") if len(path) > 1 else ""
-            is_known = kind not in ("", "ConfigMap", "Secret") or not _NAMING_OTHERS.isdisjoint(path)
-            (known if is_known else unknown).add(value)
-    return known - unknown
+        if not isinstance(value, str) or path[0] == "metadata":
+            continue
+        kind = item.root.text(*path[:-1], "kind") if len(path) > 1 else ""
+        if kind in ("", "ConfigMap", "Secret") and _NAMING_OTHERS.isdisjoint(path):
+            possible_references.add(value)
+        else:
+            other_names.add(value)
+    return other_names - possible_references
 
 
 def _cause(difference: Difference) -> str:

@@ -11,41 +11,67 @@ from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import Fate, fate
 from workflows.verify.kustomize.generators import encrypted_files
 from workflows.verify.rules.changes import both
-from workflows.verify.tree import Applied, Pair
+from workflows.verify.tree import Applied, Pair, Tree
 
 Ids = tuple[int, int]
 
 
-def differences(commits: Range, readers: list[Reader], whole: dict[Reader, Blind]) -> Iterator[Difference]:
-    """`whole` has the readers of which every object may differ unseen."""
-    of = {applier: reader for reader in readers for _, applier in reader.sides}
+class _Causes:
+    """Why an object may differ. Each method takes the object's versions in one commit or in both."""
+
+    def __init__(self, commits: Range, readers: list[Reader], blind_readers: dict[Reader, Blind]) -> None:
+        self._commits = commits
+        self._blind_readers = blind_readers
+        self._readers: dict[Applier, Reader] = {}
+        self._blind_objects: dict[Ids, Blind] = {}
+        for reader in readers:
+            for _, applier in reader.sides:
+                self._readers[applier] = reader
+            for applied, blind in blind_spots(commits, reader):
+                self._blind_objects.setdefault(_ids(applied), blind)
+
+    def files(self, *versions: Applied) -> Paths:
+        files = self._commits.among(item.path for _, item in versions)
+        for applier, _ in versions:
+            files |= self._readers[applier].shared
+        return files
+
+    def blind(self, *versions: Applied) -> Blind | None:
+        for applied in versions:
+            blind = self._blind_objects.get(_ids(applied)) or self._blind_readers.get(self._readers[applied[0]])
+            if blind:
+                return blind
+        return None
+
+
+def differences(commits: Range, readers: list[Reader], blind_readers: dict[Reader, Blind]) -> Iterator[Difference]:
+    """Every object of the `blind_readers` may differ unseen."""
+    causes = _Causes(commits, readers, blind_readers)
     heirs = {owner_of(applier): applier for applier in commits.after.appliers}
-    spots: dict[Ids, Blind] = {}
-    for reader in readers:
-        for applied, spot in blind_spots(commits, reader):
-            spots.setdefault(_ids(applied), spot)
-
-    def files(*sides: Applied) -> Paths:
-        own = commits.among(item.path for _, item in sides)
-        return own.union(*(of[applier].shared for applier, _ in sides))
-
-    def blind_of(*sides: Applied) -> Blind | None:
-        return next(filter(None, (spots.get(_ids(each)) or whole.get(of[each[0]]) for each in sides)), None)
-
     paired = set[Ids]()
     for pair in both(commits.after, commits.before):
         paired.update(map(_ids, pair))
-        blind = blind_of(*pair) if spots or whole else None
-        if not blind and owner_of(pair.now[0]) != owner_of(pair.was[0]):
-            blind = _handed_over(pair, heirs, files(*pair))
-        if blind or not is_same(pair.now[1].root, pair.was[1].root):
-            yield Difference(pair.now, pair.was, files(*pair) | (blind.files if blind else set()), blind)
-    for each in (one for one in commits.after.applied if _ids(one) not in paired):
-        yield Difference(each, None, files(each), blind_of(each))
-    for each in (one for one in commits.before.applied if _ids(one) not in paired):
-        yield Difference(None, each, files(each), blind_of(each))
-    for reader in (each for each in readers if each.files):
-        yield from _decrypted(commits, reader)
+        yield from _of_pair(pair, causes, heirs)
+    for applied in commits.after.applied:
+        if _ids(applied) not in paired:
+            yield Difference(applied, None, causes.files(applied), causes.blind(applied))
+    for applied in commits.before.applied:
+        if _ids(applied) not in paired:
+            yield Difference(None, applied, causes.files(applied), causes.blind(applied))
+    for reader in readers:
+        if reader.files:
+            yield from _decrypted(commits, reader)
+
+
+def _of_pair(pair: Pair, causes: _Causes, heirs: dict[tuple[str, str], Applier]) -> Iterator[Difference]:
+    (applier, item), (old_applier, old) = pair
+    blind = causes.blind(*pair)
+    if not blind and owner_of(applier) != owner_of(old_applier):
+        blind = _handed_over(pair, heirs, causes.files(*pair))
+    if blind:
+        yield Difference(pair.now, pair.was, causes.files(*pair) | blind.files, blind)
+    elif not is_same(item.root, old.root):
+        yield Difference(pair.now, pair.was, causes.files(*pair))
 
 
 def _ids(applied: Applied) -> Ids:
@@ -54,20 +80,20 @@ def _ids(applied: Applied) -> Ids:
 
 def _handed_over(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
     """Describe the move of an object to another applier, if that may delete it or apply it for the first time."""
-    (applier, item), (had, old) = pair
-    heir = heirs.get(owner_of(had))
-    if had.by:
-        if fate(old, had.by, heir.by if heir else None) is Fate.KEPT:
+    (applier, item), (old_applier, old) = pair
+    heir = heirs.get(owner_of(old_applier))
+    if old_applier.by:
+        if fate(old, old_applier.by, heir.by if heir else None) is Fate.KEPT:
             return None
         if heir:
             text = "no longer applies some objects, and may delete them"
         else:
             text = "is removed or renamed, and may delete everything that it applied"
-        return Blind(had.label, had.by.place(), text, files, may_delete=True)
+        return Blind(old_applier.label, old_applier.by.place(), text, files, may_delete=True)
     if applier.by:
         text = f"{applier.label} begins to apply it, and what is in the cluster is unknown"
-    elif heir and had.label.startswith("kustomization "):  # it stays, so it has dropped the object
-        text = f"leaves the {had.label}, and may be pruned"
+    elif heir and old_applier.label.startswith("kustomization "):  # it stays, so it has dropped the object
+        text = f"leaves the {old_applier.label}, and may be pruned"
     else:  # without a known applier, a renamed folder is only a move
         return None
     return Blind(str(item), item.place(), text, files, may_delete=True)
@@ -75,19 +101,30 @@ def _handed_over(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths
 
 def _decrypted(commits: Range, reader: Reader) -> Iterator[Difference]:
     """Yield the differences of the objects that ksops decrypts, which no build contains."""
-    now: list[Applied] = []
-    was: list[Applied] = []
-    for tree, applier in reader.sides:
-        paths = [path for generator in applier.generators for _, path in encrypted_files(generator)]
-        side = now if tree is commits.after else was
-        side += [(applier, item) for path in paths for item in tree.sources.objects(path)]
-    yield from (replace(each, files=each.files or reader.shared) for each in as_written(commits, now, was))
+    after = _encrypted_objects(commits.after, reader.after)
+    before = _encrypted_objects(commits.before, reader.before)
+    for difference in as_written(commits, after, before):
+        # If its own file is the same, the list of the generator has changed.
+        yield replace(difference, files=difference.files or reader.shared)
 
 
-def as_written(commits: Range, now: list[Applied], was: list[Applied]) -> Iterator[Difference]:
+def _encrypted_objects(tree: Tree, applier: Applier | None) -> list[Applied]:
+    if applier is None:
+        return []
+    objects = []
+    for generator in applier.generators:
+        for _, path in encrypted_files(generator):
+            objects += [(applier, item) for item in tree.sources.objects(path)]
+    return objects
+
+
+def as_written(commits: Range, after: list[Applied], before: list[Applied]) -> Iterator[Difference]:
     """Yield the differences between two lists of objects that no build has changed."""
-    later, earlier = ({each[1].key: each for each in side} for side in (now, was))
+    later = {item.key: (applier, item) for applier, item in after}
+    earlier = {item.key: (applier, item) for applier, item in before}
     for key in later | earlier:
-        new, old = later.get(key), earlier.get(key)
-        if not (new and old and is_same(new[1].root, old[1].root)):
-            yield Difference(new, old, commits.among(each[1].path for each in (new, old) if each))
+        new = later.get(key)
+        old = earlier.get(key)
+        if new and old and is_same(new[1].root, old[1].root):
+            continue
+        yield Difference(new, old, commits.among(applied[1].path for applied in (new, old) if applied))

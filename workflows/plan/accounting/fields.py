@@ -22,9 +22,9 @@ _KEEPING = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissingResource=")
 _NOT_APPLIED = ("status", "sops")
 
 
-def is_same(one: Node, other: Node) -> bool:
+def is_same(new_node: Node, old_node: Node) -> bool:
     """Unlike `==`, this ignores locations, and tells 1 from true."""
-    new, old = one.value, other.value
+    new, old = new_node.value, old_node.value
     if new is old:
         return True
     if type(new) is not type(old):
@@ -34,6 +34,11 @@ def is_same(one: Node, other: Node) -> bool:
     if isinstance(new, list):
         return len(new) == len(old) and all(map(is_same, new, old))
     return bool(new == old)
+
+
+def plain_at(node: Node, *path: str) -> Any:
+    child = node.at(*path)
+    return child.plain() if child else None
 
 
 def leaves(node: Node, path: Path = ()) -> Iterator[tuple[Path, Any]]:
@@ -47,9 +52,11 @@ def leaves(node: Node, path: Path = ()) -> Iterator[tuple[Path, Any]]:
 
 def edits(new: Node, old: Node) -> dict[Path, tuple[Any, Any]]:
     """Return the new and old value of each leaf that differs. A null differs from an absent field, as in Helm."""
-    now, was = dict(leaves(new)), dict(leaves(old))
-    same = {path for path, value in now.items() if path in was and repr(value) == repr(was[path])}
-    return {path: (now.get(path), was.get(path)) for path in now | was if path not in same}
+    after = dict(leaves(new))
+    before = dict(leaves(old))
+    # `repr` tells 1 from true.
+    unchanged = {path for path in after.keys() & before.keys() if repr(after[path]) == repr(before[path])}
+    return {path: (after.get(path), before.get(path)) for path in after | before if path not in unchanged}
 
 
 def meaningful(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
@@ -70,14 +77,19 @@ def is_mark(path: Path) -> bool:
 
 def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
     if key == _SYNC_OPTIONS:  # `Force` and `Replace` delete the object
-        new, old = ({each.strip() for each in str(value or "").split(",")} - {""} for value in values)
-        return not all(each.startswith(_KEEPING) for each in new ^ old)
-    return is_in(key.partition("/")[0], _DIRECTIVES) and not any(fnmatchcase(key, each) for each in _UNDERSTOOD)
+        changed_options = _options(values[0]) ^ _options(values[1])
+        return not all(option.startswith(_KEEPING) for option in changed_options)
+    return is_in(key.partition("/")[0], _DIRECTIVES) and not any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD)
+
+
+def _options(annotation: object) -> set[str]:
+    return {option.strip() for option in str(annotation or "").split(",")} - {""}
 
 
 def is_under(path: Path, fields: Iterable[str]) -> bool:
     """Return whether the path is, or is below, one of these dotted fields. A `*` stands for one key or index."""
-    return any(
-        len(path) >= len(keys) and all(key in ("*", seen) for key, seen in zip(keys, path, strict=False))
-        for keys in (each.split(".") for each in fields)
-    )
+    for field in fields:
+        keys = field.split(".")
+        if len(path) >= len(keys) and all(key in ("*", step) for key, step in zip(keys, path, strict=False)):
+            return True
+    return False

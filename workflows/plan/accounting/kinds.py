@@ -63,18 +63,28 @@ def role_of(item: Object) -> Role:
         return Role.SOURCE
     if not item.group and item.version != "v1":  # such as a transformer of kustomize, or a document of Talos
         return Role.UNKNOWN
-    is_application = (
-        item.group in _OF_APPLICATIONS
-        or (not item.group and item.kind in _CORE)
-        or (item.group == _ADMISSION and item.kind.startswith("Validating"))
-        or kind == (ARGO, "AppProject")
-    )
-    may_be_ours = is_application or item.group == ARGO or kind == ("", "ConfigMap")
-    if item.is_a(ROLLOUT_PERMIT) or (may_be_ours and OURS in item.name):
+    if _is_of_orchestrator(item):
         return Role.ORCHESTRATOR
     if kind in _DATA:
         return Role.DATA
-    return Role.APPLICATION if is_application else Role.UNKNOWN
+    return Role.APPLICATION if _is_of_application(item) else Role.UNKNOWN
+
+
+def _is_of_orchestrator(item: Object) -> bool:
+    if item.is_a(ROLLOUT_PERMIT):
+        return True
+    if OURS not in item.name:
+        return False
+    # The name alone does not make an unknown kind harmless.
+    return _is_of_application(item) or item.group == ARGO or (item.group, item.kind) == ("", "ConfigMap")
+
+
+def _is_of_application(item: Object) -> bool:
+    if not item.group:
+        return item.kind in _CORE
+    if item.group == _ADMISSION:  # a mutating webhook or policy can rewrite a pool
+        return item.kind.startswith("Validating")
+    return item.group in _OF_APPLICATIONS or (item.group, item.kind) == (ARGO, "AppProject")
 
 
 def is_add_on(item: Object) -> bool:
@@ -83,7 +93,7 @@ def is_add_on(item: Object) -> bool:
 
 def is_in(name: str, domains: tuple[str, ...]) -> bool:
     """Return whether an API group, or the prefix of a label or annotation, is one of the domains or below one."""
-    return f".{name}".endswith(tuple(f".{each}" for each in domains))
+    return f".{name}".endswith(tuple(f".{domain}" for domain in domains))
 
 
 def names_machines(item: Object) -> bool:

@@ -30,45 +30,59 @@ def loose(
     commits: Range, path: str, deploying: Callable[[], Mapping[str, str]]
 ) -> Iterator[Account | Difference | Doubt]:
     """`deploying` returns the programs that take part in a deployment."""
-    trees = commits.after, commits.before
-    name, *folders = reversed(commits.changed[path].lower().split("/"))
-
-    def unread(why: str) -> Doubt:
-        return Doubt(path, Place(path, 1), why, frozenset([path]))
-
+    *folders, name = commits.changed[path].lower().split("/")
     if _matches(name, _DOCUMENTATION):
         yield Account(path, Status.UNRELATED, "documentation")
-    elif _matches(name, _HOUSEKEEPING) or any(each in _HOUSEKEEPING_FOLDERS for each in folders):
+        return
+    if _matches(name, _HOUSEKEEPING) or any(folder in _HOUSEKEEPING_FOLDERS for folder in folders):
         yield Account(path, Status.UNRELATED, "settings of a tool that applies nothing")
-    elif None in (texts := [_text(tree, path) for tree in trees]):
-        yield unread("has changed, and is a submodule, a symlink or not text")
-    elif not any(texts):
+        return
+    new_text = _text(commits.after, path)
+    old_text = _text(commits.before, path)
+    if new_text is None or old_text is None:
+        yield _unread(path, "has changed, and is a submodule, a symlink or not text")
+    elif not (new_text or old_text):
         yield Account(path, Status.UNRELATED, "empty")
     elif not within(os.path.abspath(path), os.path.abspath(commits.after.folder)):
-        yield unread("has changed outside this folder; run plan in the root of the repository")
-    elif (
-        name.endswith((*YAML, JSON))
-        and not any(path in tree.templates for tree in trees)
-        and all(has_only_objects(tree, path) for tree in trees)
-    ):
-        nobody = Applier(path, Engine.UNKNOWN, [], reached=False)
-        now, was = ([(nobody, item) for item in tree.sources.objects(path)] for tree in trees)
-        yield Account(path, Status.UNRELATED, "its objects are the same")
-        yield from as_written(commits, now, was)
+        yield _unread(path, "has changed outside this folder; run plan in the root of the repository")
+    elif name.endswith((*YAML, JSON)) and _is_manifest(commits, path):  # somebody may apply it by hand
+        yield Account(path, Status.UNRELATED, "its objects are the same")  # unless a difference follows
+        yield from _of_manifest(commits, path)
     elif not is_program(commits.changed[path]):
-        yield unread("has changed, and nothing in this tree shows what reads it")
-    elif texts[0] != texts[1] and without_pins(texts[0] or "") == without_pins(texts[1] or ""):
+        yield _unread(path, "has changed, and nothing in this tree shows what reads it")
+    elif new_text != old_text and without_pins(new_text) == without_pins(old_text):
         yield Account(path, Status.UNRELATED, "only the versions of CI actions have changed")
-    elif (tool := deploying().get(path)) == path:
-        yield unread("has changed, and is a program that may apply manifests")
-    elif tool:
-        yield unread(f"has changed, and may pass values to {tool}, which may apply manifests")
     else:
-        yield Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
+        yield _of_program(path, deploying().get(path))
+
+
+def _is_manifest(commits: Range, path: str) -> bool:
+    if any(path in tree.templates for tree in commits.trees):
+        return False
+    return all(has_only_objects(tree, path) for tree in commits.trees)
+
+
+def _of_manifest(commits: Range, path: str) -> Iterator[Difference]:
+    nobody = Applier(path, Engine.UNKNOWN, [], reached=False)
+    after = [(nobody, item) for item in commits.after.sources.objects(path)]
+    before = [(nobody, item) for item in commits.before.sources.objects(path)]
+    return as_written(commits, after, before)
+
+
+def _of_program(path: str, deployer: str | None) -> Account | Doubt:
+    if deployer is None:
+        return Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
+    if deployer == path:
+        return _unread(path, "has changed, and is a program that may apply manifests")
+    return _unread(path, f"has changed, and may pass values to {deployer}, which may apply manifests")
+
+
+def _unread(path: str, why: str) -> Doubt:
+    return Doubt(path, Place(path, 1), why, frozenset([path]))
 
 
 def _matches(name: str, patterns: tuple[str, ...]) -> bool:
-    return any(fnmatchcase(name, each) for each in patterns)
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
 def _text(tree: Tree, path: str) -> str | None:

@@ -8,7 +8,7 @@ from functools import cached_property
 from guards.kube.access import BOOTSTRAP, CLUSTER, MACHINE_HEALTH_CHECK, SIDERO
 from workflows.plan.accounting import topology
 from workflows.plan.accounting.fields import is_mark, is_under, meaningful
-from workflows.plan.accounting.model import Difference, Doubt, doubt_about
+from workflows.plan.accounting.model import Difference, Doubt, doubt_about, namespace_of
 from workflows.plan.changes import ANYWHERE, Place, place_of
 from workflows.plan.commit import Change, Removal
 from workflows.verify.edits.effect import Effect, of_a_release
@@ -23,7 +23,7 @@ from workflows.verify.rules.losses import is_same_cluster
 from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import cluster_of, referred
 from workflows.verify.rules.rejected import reported
-from workflows.verify.tree import Applied, Tree, name_of
+from workflows.verify.tree import Applied, Pair, Tree, name_of
 
 _FOR_NEW_MACHINES = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
 _FIELDS = {
@@ -50,46 +50,49 @@ class Machines:
     losses: Sequence[Loss]
 
     def doubts(self, difference: Difference) -> Iterator[Doubt]:
-        item, tree = difference.item, self.after if difference.now else self.before
-        place = place_of(tree, difference.applied) if has_machines(item) else ANYWHERE
-        is_applied = any(each[0].reached for each in (difference.now, difference.was) if each)
-        if not is_applied:
+        tree = self.after if difference.after else self.before
+        place = place_of(tree, difference.applied) if has_machines(difference.item) else ANYWHERE
+        if not any(applier.reached for applier, _ in difference.ends):
+            # This doubt is not firm, so that a folder of examples can be listed as unrelated.
             text = f"{difference.verb}, but nothing in this tree applies it; applying it may replace machines"
             yield replace(doubt_about(difference, text), cluster=place)
         elif not self._is_reported(difference):
-            yield from (replace(each, cluster=place, is_firm=True) for each in self._doubts(difference, place))
+            doubt = self._doubt(difference, place)
+            if doubt:
+                yield replace(doubt, cluster=place, is_firm=True)
 
     def _is_reported(self, difference: Difference) -> bool:
         """Return whether a rule reports that the object is no longer applied, or is powered off."""
-        if difference.was is None:
+        if difference.before is None:
             return False
-        old = difference.was[1]
+        old = difference.before[1]
         if not has_machines(old):
             return id(old) in self._lost_hosts
-        removals = self.removed.get(place_of(self.before, difference.was), ())
+        removals = self.removed.get(place_of(self.before, difference.before), ())
         if old.is_a(CLUSTER):
-            return any(each.with_cluster or each.torn_down for each in removals)
-        return any((each.kind, each.name) == (old.kind, old.name) and not each.remaining for each in removals)
+            return any(removal.with_cluster or removal.torn_down for removal in removals)
+        emptied = {(removal.kind, removal.name) for removal in removals if not removal.remaining}
+        return (old.kind, old.name) in emptied
 
-    def _doubts(self, difference: Difference, place: Place) -> Iterator[Doubt]:
-        item = difference.item
+    def _doubt(self, difference: Difference, place: Place) -> Doubt | None:
         if difference.blind:
-            yield doubt_about(difference, "")
-        elif difference.now and difference.was:
-            pools = {(each.pool.kind, each.pool.name) for each in self.rolled.get(place, ())}
-            is_replaced = (item.kind, item.name) in pools  # no other field can do more
-            for path, text in [] if is_replaced else list(self._unknown_fields(difference))[:1]:
-                yield doubt_about(difference, text, item.place(*path))
-        elif difference.now and self._exists(difference.now):
-            yield doubt_about(difference, "is defined a second time, and the last one applied wins")
-        elif not (self._may_be_added(item) if difference.now else _may_be_removed(item)):
-            yield doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
+            return doubt_about(difference, "")  # it takes the text of the cause
+        if difference.is_edit:
+            return self._doubt_about_edit(difference, place)
+        if difference.after and self._exists(difference.after):
+            return doubt_about(difference, "is defined a second time, and the last one applied wins")
+        is_understood = self._may_be_added(difference.item) if difference.after else _may_be_removed(difference.item)
+        if is_understood:
+            return None
+        return doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
 
     def _exists(self, added: Applied) -> bool:
         applier, item = added
-        for by, each in self.before.around(applier, name_of).get(item.name, ()):
-            is_there = is_same_cluster(applier, by) and same_namespace(by.key(each)[2], applier.key(item)[2])
-            if is_there and each.key[:2] == item.key[:2]:
+        for namesake in self.before.around(applier, name_of).get(item.name, ()):
+            old_applier, old = namesake
+            if (old.group, old.kind) != (item.group, item.kind):
+                continue
+            if is_same_cluster(applier, old_applier) and same_namespace(namespace_of(namesake), namespace_of(added)):
                 return True
         return False
 
@@ -98,34 +101,49 @@ class Machines:
             return cluster_of(item) in self._new_clusters
         return has_machines(item) or item.is_host or bool(_MAY_BE_ADDED.search(item.kind)) or item.group == BOOTSTRAP
 
-    def _unknown_fields(self, difference: Difference) -> Iterator[tuple[Path, str]]:
+    def _doubt_about_edit(self, difference: Difference, place: Place) -> Doubt | None:
+        """Return the doubt about the first field that is not understood."""
         item, old = difference.versions
-        edits = topology.edits(item, old) if item.is_a(CLUSTER) or item.is_a(CLUSTER_CLASS) else meaningful(item, old)
+        rolling = {(change.pool.kind, change.pool.name) for change in self.rolled.get(place, ())}
+        if (item.kind, item.name) in rolling:  # no other field can do more than replace its machines
+            return None
+        has_pools = item.is_a(CLUSTER) or item.is_a(CLUSTER_CLASS)
+        edits = topology.edits(item, old) if has_pools else meaningful(item, old)
         for path, values in edits.items():
-            name = dotted(path[:8]) if not is_mark(path) else str(path[-1])
-            if path[-1] == "replicas" and values[1] is None and topology.size_is_live(old, path):
-                yield path, f"{name} is new, and the present number of machines is unknown"
-            elif path[-1] == "replicas" and values[0] is None and "topology" in path:
-                yield path, f"{name} is removed, and Cluster API may then scale the pool down to its default"
-            elif any(map(is_open, values)) and not _is_template(item):
-                yield path, f"{name} has changed, and its value is filled in later"
-            elif path[0] == "metadata" and path[-1] == "namespace":
-                if _has_moved(difference):
-                    yield path, "may move to another namespace, which deletes it in the old one"
-            elif path[-1] == "replicas" and not all(each is None or type(each) is int for each in values):
-                yield path, f"{name} has changed, and is not written as a whole number"
-            elif is_mark(path) and not _is_passed_on(item, path):
-                yield path, f"{name} has changed, and plan does not evaluate that label or annotation"
-            elif path != ("apiVersion",) and not self._is_understood(difference, path):
-                yield path, f"{name} has changed, and plan does not evaluate that{self._about(item)}"
+            if why := self._why_unknown(difference, path, values):
+                return doubt_about(difference, why, item.place(*path))
+        return None
+
+    def _why_unknown(self, difference: Difference, path: Path, values: tuple[object, object]) -> str:
+        """Return why the effect of one edited field is unknown. Empty if it is understood."""
+        item, old = difference.versions
+        new_value, old_value = values
+        name = str(path[-1]) if is_mark(path) else dotted(path[:8])
+        is_size = path[-1] == "replicas"
+        if is_size and old_value is None and topology.size_is_live(old, path):
+            return f"{name} is new, and the present number of machines is unknown"
+        if is_size and new_value is None and "topology" in path:
+            return f"{name} is removed, and Cluster API may then scale the pool down to its default"
+        # What the edit of a template does is the same for every value.
+        if any(map(is_open, values)) and not _is_template(item):
+            return f"{name} has changed, and its value is filled in later"
+        if path[0] == "metadata" and path[-1] == "namespace":
+            return "may move to another namespace, which deletes it in the old one" if _has_moved(difference) else ""
+        if is_size and not all(value is None or type(value) is int for value in values):
+            return f"{name} has changed, and is not written as a whole number"
+        if is_mark(path) and not _is_passed_on(item, path):
+            return f"{name} has changed, and plan does not evaluate that label or annotation"
+        if path == ("apiVersion",) or self._is_understood(difference, path):
+            return ""
+        return f"{name} has changed, and plan does not evaluate that{self._unused_note(item)}"
 
     def _is_understood(self, difference: Difference, path: Path) -> bool:
         item, old = difference.versions
         if has_machines(item) and path == ("spec", "replicas"):
             return True
         if item.is_pool:
-            schemas = (schema_of(each.kind, each.version) for each in (item, old))
-            return path[0] == "spec" and any(is_field(each, path[1:]) for each in schemas)
+            schemas = schema_of(item.kind, item.version), schema_of(old.kind, old.version)
+            return path[0] == "spec" and any(is_field(schema, path[1:]) for schema in schemas)
         if item.is_a(CLUSTER):
             is_reference = path[:2] in (("spec", "controlPlaneRef"), ("spec", "infrastructureRef"))
             if is_reference and _group_of(item, str(path[1])) != _group_of(old, str(path[1])):
@@ -139,30 +157,35 @@ class Machines:
             return id(item) in self._used or bool(refused(item, old)) or not edited(item, old)
         return is_under(path, _FIELDS.get((item.group, item.kind), ()))
 
-    def _about(self, item: Object) -> str:
+    def _unused_note(self, item: Object) -> str:
         is_unused = (_is_template(item) or item.is_a(CLUSTER_CLASS)) and id(item) not in self._used
         return ", because no pool of this tree uses it" if is_unused else ""
 
     @cached_property
     def _used(self) -> dict[int, bool]:
         """Return the identity of each template and ClusterClass that makes a supported pool, and if a topology does."""
-        found: dict[int, bool] = {}
-        for applier, item in (each for each in self.after.applied if each[0].reached):
+        is_of_topology: dict[int, bool] = {}
+        for applier, item in self.after.applied:
+            if not applier.reached:
+                continue
             if item.is_pool:
-                for _, each in referred(self.after, applier, item):
-                    found.setdefault(id(each), False)
+                for _, template in referred(self.after, applier, item):
+                    is_of_topology.setdefault(id(template), False)
             elif item.is_a(CLUSTER):
-                found |= {id(each): True for each in topology.made_from(self.after, applier, item)}
-        return found
+                for part in topology.made_from(self.after, applier, item):
+                    is_of_topology[id(part)] = True
+        return is_of_topology
 
     @cached_property
     def _lost_hosts(self) -> set[int]:
-        return {id(host) for each in self.losses for host in each.hosts}
+        identities: set[int] = set()
+        for loss in self.losses:
+            identities.update(map(id, loss.hosts))
+        return identities
 
     @cached_property
     def _new_clusters(self) -> set[str]:
-        now, was = ({item.name for _, item in tree.applied if item.is_a(CLUSTER)} for tree in (self.after, self.before))
-        return now - was
+        return _cluster_names(self.after) - _cluster_names(self.before)
 
 
 def _group_of(cluster: Object, reference: str) -> str:
@@ -170,10 +193,13 @@ def _group_of(cluster: Object, reference: str) -> str:
     return group or cluster.root.text("spec", reference, "apiVersion").partition("/")[0]
 
 
+def _cluster_names(tree: Tree) -> set[str]:
+    return {item.name for _, item in tree.applied if item.is_a(CLUSTER)}
+
+
 def _has_moved(difference: Difference) -> bool:
     """Return whether a namespace that is written out, or no longer is, may not be the one that applied without it."""
-    sides = filter(None, (difference.now, difference.was))
-    return len({applier.key(item)[2] or "default" for applier, item in sides}) > 1
+    return len({namespace_of(applied) or "default" for applied in difference.ends}) > 1
 
 
 def _is_template(item: Object) -> bool:
@@ -194,13 +220,27 @@ def _may_be_removed(item: Object) -> bool:
 
 def of_controllers(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield the edits of pools and Clusters whose effect depends on the cluster. The doubts have no files yet."""
-    for pair in (each for each in both(after, before) if each.was[1].is_pool or each.was[1].is_a(CLUSTER)):
+    for pair in both(after, before):
         (_, item), (_, old) = pair
-        found = pair.consequences if item.is_pool else list(of_a_release(item, old))
-        unknown = [] if pair.paths(Effect.REPLACES) else [each for each in found if each.effect is Effect.MAY_REPLACE]
-        doubts = [Doubt(str(item), item.place(*each.path), each.text, frozenset()) for each in unknown]
-        for objection in () if any(old_shapes(item)) else objections(item, old):
-            if not objection.is_certain:
-                finding = reported(item, objection)
-                doubts.append(Doubt(str(item), finding.place, finding.text, frozenset(), finding=finding))
-        yield from ((replace(each, cluster=place_of(after, pair.now), is_firm=True), [item]) for each in doubts)
+        if old.is_pool or old.is_a(CLUSTER):
+            for doubt in (*_possible_rollouts(pair), *_possible_rejections(item, old)):
+                yield replace(doubt, cluster=place_of(after, pair.now), is_firm=True), [item]
+
+
+def _possible_rollouts(pair: Pair) -> Iterator[Doubt]:
+    if pair.paths(Effect.REPLACES):  # the rollout is certain
+        return
+    (_, item), (_, old) = pair
+    consequences = pair.consequences if item.is_pool else of_a_release(item, old)
+    for consequence in consequences:
+        if consequence.effect is Effect.MAY_REPLACE:
+            yield Doubt(str(item), item.place(*consequence.path), consequence.text, frozenset())
+
+
+def _possible_rejections(item: Object, old: Object) -> Iterator[Doubt]:
+    if any(old_shapes(item)):  # a rule reports the fields of another API version
+        return
+    for objection in objections(item, old):
+        if not objection.is_certain:
+            finding = reported(item, objection)
+            yield Doubt(str(item), finding.place, finding.text, frozenset(), finding=finding)

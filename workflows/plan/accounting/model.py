@@ -37,6 +37,10 @@ class Range:
         """Return the changed files that are, or are behind, these paths."""
         return frozenset(self.aliases.get(path, path) for path in paths if path in self.changed or path in self.aliases)
 
+    @property
+    def trees(self) -> tuple[Tree, Tree]:
+        return self.after, self.before
+
 
 class Blind(NamedTuple):
     """A reason why objects may differ in more than their manifests show."""
@@ -53,17 +57,20 @@ class Blind(NamedTuple):
 class Difference:
     """An object that is added, removed or edited, or that may be."""
 
-    now: Applied | None
-    was: Applied | None
+    after: Applied | None
+    before: Applied | None
     files: Paths
     """The changed files that may be the cause."""
     blind: Blind | None = None
 
     @property
+    def ends(self) -> list[Applied]:
+        """Return the object and its applier at each end of the range that has it, the later one first."""
+        return [applied for applied in (self.after, self.before) if applied]
+
+    @property
     def applied(self) -> Applied:
-        found = self.now or self.was
-        assert found
-        return found
+        return self.ends[0]
 
     @property
     def applier(self) -> Applier:
@@ -75,11 +82,17 @@ class Difference:
 
     @property
     def versions(self) -> list[Object]:
-        return [each[1] for each in (self.now, self.was) if each]
+        return [item for _, item in self.ends]
+
+    @property
+    def is_edit(self) -> bool:
+        return self.after is not None and self.before is not None
 
     @property
     def verb(self) -> str:
-        return "is new" if self.was is None else "is removed" if self.now is None else "has changed"
+        if self.is_edit:
+            return "has changed"
+        return "is new" if self.after else "is removed"
 
 
 @dataclass(frozen=True)
@@ -108,6 +121,11 @@ class Doubt:
             if not tree.charts.renders and any(build.is_chart and not build.by_plugin for build in applier.builds):
                 return True
         return False
+
+
+def namespace_of(applied: Applied) -> str:
+    applier, item = applied
+    return item.namespace or applier.namespace
 
 
 def doubt_about(difference: Difference, text: str, at: Place | None = None) -> Doubt:

@@ -2,11 +2,13 @@
 
 import os
 import re
+from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from workflows.plan.accounting.appliers import applies_machines
 from workflows.plan.accounting.kinds import NAMES_MACHINES
 from workflows.plan.accounting.model import Range
+from workflows.plan.accounting.readers import variable_sources
 from workflows.verify.files import trail_of
 from workflows.verify.objects import grouped
 from workflows.verify.tree import Tree
@@ -31,7 +33,9 @@ _WORD = re.compile(r"/?[\w.-]+")
 def is_program(name: str) -> bool:
     """`name` is the file's name in the repository."""
     *folders, last = name.lower().split("/")
-    return any(fnmatchcase(last, each) for each in _PROGRAMS) or any(each in _PROGRAM_FOLDERS for each in folders)
+    if any(folder in _PROGRAM_FOLDERS for folder in folders):
+        return True
+    return any(fnmatchcase(last, pattern) for pattern in _PROGRAMS)
 
 
 def without_pins(text: str) -> str:
@@ -39,30 +43,35 @@ def without_pins(text: str) -> str:
 
 
 def deploying(commits: Range) -> dict[str, str]:
-    """Return each program that takes part in a deployment, with the one that names the tool.
-
-    A program passes values to those that it runs, and takes values from those that it includes.
-    """
+    """Return each program that takes part in a deployment, with the one that names the tool or a pool's file."""
     names = {**commits.earlier_files(), **commits.changed}
     names = {path: name for path, name in names.items() if "/workflows/" in name or not _NEVER_RUN.search(name)}
     inputs = _machine_inputs(commits.before, names)
-    by_word = grouped((word, path) for path, name in names.items() if (word := _word_for(name)))
-    found: dict[str, str] = {}
-    calls: dict[str, list[str]] = {}
-    ahead = [path for path, name in names.items() if is_program(name)]
-    for path in ahead:
-        if path in calls:
+    scripts_by_word = grouped((_word_for(name), path) for path, name in names.items())
+    deployers: dict[str, str] = {}
+    callees: dict[str, list[str]] = {}
+    callers: dict[str, list[str]] = {}
+    queue = [path for path, name in names.items() if is_program(name)]
+    for path in queue:  # grows by the scripts that these run
+        if path in callees:
             continue
-        text = "\n".join(tree.sources.text(path) or "" for tree in (commits.after, commits.before))
+        text = "\n".join(tree.sources.text(path) or "" for tree in commits.trees)
         if _DEPLOYS.search(text) or NAMES_MACHINES.search(text) or _names_any(text, inputs):
-            found[path] = path
-        words = set(_WORD.findall(text.lower()))
-        words |= {word.removeprefix("/") for word in words}
-        calls[path] = [each for word in sorted(words) for each in by_word.get(word, ())]
-        ahead += calls[path]
-    _spread(found, grouped((called, path) for path, several in calls.items() for called in several))
-    _spread(found, calls)
-    return found
+            deployers[path] = path
+        callees[path] = list(_scripts_in(text, scripts_by_word))
+        for script in callees[path]:
+            callers.setdefault(script, []).append(path)
+            queue.append(script)
+    _spread(deployers, callers)  # a program passes values to those that it runs
+    _spread(deployers, callees)  # and takes values from those that it includes
+    return deployers
+
+
+def _scripts_in(text: str, scripts_by_word: dict[str, list[str]]) -> Iterator[str]:
+    words = set(_WORD.findall(text.lower()))
+    words |= {word.removeprefix("/") for word in words}
+    for word in sorted(words):
+        yield from scripts_by_word.get(word, ())
 
 
 def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
@@ -70,8 +79,7 @@ def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
     paths = set()
     for applier in filter(applies_machines, tree.appliers):
         paths |= applier.files
-        for build in applier.builds:
-            paths |= {source.path for _, source in build.supplied if source}
+        paths |= {source.path for source in variable_sources(applier)}
     inputs: set[str] = set()
     for path in paths & names.keys():
         inputs.update(trail_of(names[path]))
@@ -94,10 +102,10 @@ def _word_for(name: str) -> str:
     return _RUNNERS.get(last) or (last if "." in last else f"/{last}")
 
 
-def _spread(found: dict[str, str], links: dict[str, list[str]]) -> None:
-    ahead = list(found)
-    for path in ahead:
-        for other in links.get(path, ()):
-            if other not in found:
-                found[other] = found[path]
-                ahead.append(other)
+def _spread(deployers: dict[str, str], links: dict[str, list[str]]) -> None:
+    queue = list(deployers)
+    for path in queue:
+        for linked in links.get(path, ()):
+            if linked not in deployers:
+                deployers[linked] = deployers[path]
+                queue.append(linked)

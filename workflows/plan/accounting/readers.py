@@ -9,7 +9,7 @@ from functools import cached_property
 
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.fields import is_same
-from workflows.plan.accounting.model import Paths, Range
+from workflows.plan.accounting.model import Paths, Range, Side
 from workflows.verify.appliers.model import Applier
 from workflows.verify.files import below, trail_of
 from workflows.verify.inputs import of_charts
@@ -26,15 +26,15 @@ _NAMING_FILES = ("replacements", "transformers", "validators", "generators")
 class Reader:
     """An applier before and after the range."""
 
-    now: Applier | None
-    was: Applier | None
+    after: Applier | None
+    before: Applier | None
     files: Paths
     """The changed files that it reads."""
     resources: Paths
     """Those of them that only define objects. The others, such as a patch, can change any object."""
     upstream: Paths = frozenset()
     """The changed files that may have changed its own manifest or its variables."""
-    sides: list[tuple[Tree, Applier]] = field(default_factory=list)
+    sides: list[Side] = field(default_factory=list)
 
     @property
     def applier(self) -> Applier:
@@ -43,9 +43,9 @@ class Reader:
     @cached_property
     def is_edited(self) -> bool:
         """Return whether the applier is new or gone, or its own manifest has changed."""
-        if self.now is None or self.was is None:
+        if self.after is None or self.before is None:
             return self.applier.by is not None
-        return bool(self.now.by and self.was.by) and not _are_same(self.now.by, self.was.by)
+        return bool(self.after.by and self.before.by) and not _are_same(self.after.by, self.before.by)
 
     @cached_property
     def shared(self) -> Paths:
@@ -60,31 +60,56 @@ class Reader:
 
 def readers(commits: Range) -> list[Reader]:
     inputs = _Inputs(commits)
-    found = []
-    for now, was in _paired(commits.after.appliers, commits.before.appliers):
-        sides = [(tree, each) for tree, each in ((commits.after, now), (commits.before, was)) if each]
-        files = frozenset(path for side in sides for path in inputs.of(*side))
-        resources = files & commits.among(path for _, each in sides for path in _resources(each)) if files else files
-        found.append(Reader(now, was, files, resources, sides=sides))
-    _follow_upstream(commits, found)
-    return found
+    all_readers = []
+    for after, before in _paired(commits.after.appliers, commits.before.appliers):
+        sides = [(tree, applier) for tree, applier in ((commits.after, after), (commits.before, before)) if applier]
+        files: Paths = frozenset()
+        for tree, applier in sides:
+            files |= inputs.of(tree, applier)
+        resources: Paths = frozenset()
+        if files:  # most appliers read no changed file, and a tree may have thousands
+            for _, applier in sides:
+                resources |= files & commits.among(_resources(applier))
+        all_readers.append(Reader(after, before, files, resources, sides=sides))
+    _follow_upstream(commits, all_readers)
+    return all_readers
 
 
 def _paired(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Applier | None, Applier | None]]:
     """Pair by identity, and what is left by name: the folder of a top-level applier is part of the identity."""
-    now, was = dict(_numbered(after)), dict(_numbered(before))
-    left = grouped((owner_of(each), each) for key, each in was.items() if key not in now)
-    for key, applier in now.items():
-        namesakes = left.get(owner_of(applier))
-        yield applier, was.get(key) or (namesakes.pop(0) if namesakes else None)
-    yield from ((None, each) for several in left.values() for each in several)
+    later = _by_identity(after)
+    earlier = _by_identity(before)
+    unpaired = grouped((owner_of(applier), applier) for key, applier in earlier.items() if key not in later)
+    for key, applier in later.items():
+        namesakes = unpaired.get(owner_of(applier))
+        if key not in earlier and namesakes:
+            yield applier, namesakes.pop(0)
+        else:
+            yield applier, earlier.get(key)
+    for removed in unpaired.values():
+        for applier in removed:
+            yield None, applier
 
 
-def _numbered(appliers: list[Applier]) -> Iterator[tuple[object, Applier]]:
-    seen = Counter[object]()
-    for each in appliers:
-        seen[key := (each.identity, owner_of(each))] += 1
-        yield (key, seen[key]), each
+def _by_identity(appliers: list[Applier]) -> dict[object, Applier]:
+    """Appliers with the same identity are numbered, so that none is lost."""
+    counts = Counter[object]()
+    by_identity: dict[object, Applier] = {}
+    for applier in appliers:
+        identity = applier.identity, owner_of(applier)
+        counts[identity] += 1
+        by_identity[identity, counts[identity]] = applier
+    return by_identity
+
+
+def has_chart(applier: Applier) -> bool:
+    return any(build.is_chart for build in applier.builds)
+
+
+def supplied_to(applier: Applier) -> Iterator[tuple[Node, Object | None]]:
+    """Yield each `substituteFrom` or `valuesFrom` entry, with its object if the tree has it."""
+    for build in applier.builds:
+        yield from build.supplied
 
 
 def owner_of(applier: Applier) -> tuple[str, str]:
@@ -102,43 +127,50 @@ class _Inputs:
     def __init__(self, commits: Range) -> None:
         self._commits = commits
         self._paths = [*commits.changed, *commits.aliases]
-        self._below = grouped((at, path) for path in self._paths for at in trail_of(path))
-        self._charts = {
-            id(tree): grouped((tree.charts.of(path), path) for path in self._paths)
-            for tree in (commits.after, commits.before)
-        }
+        self._below: dict[str, list[str]] = {}
+        for path in self._paths:
+            for prefix in trail_of(path):
+                self._below.setdefault(prefix, []).append(path)
+        self._by_chart = {}
+        for tree in commits.trees:
+            self._by_chart[id(tree)] = grouped((tree.charts.of(path), path) for path in self._paths)
 
     def of(self, tree: Tree, applier: Applier) -> Paths:
-        paths = [path for build in applier.builds for path in self._of_build(tree, build)]
+        paths: list[str] = []
+        for build in applier.builds:
+            paths += self._of_build(tree, build)
         if applier.by:
             paths += self._values_of_remote_charts(applier.by)
-        elif any(build.is_chart for build in applier.builds):  # one applier stands for all that nothing refers to
-            unused = tree.charts.folders - tree.charts.used
-            paths += [path for chart, own in self._charts[id(tree)].items() if chart in unused for path in own]
+        elif has_chart(applier):  # one applier stands for all that nothing refers to
+            for chart in tree.charts.folders - tree.charts.used:
+                paths += self._by_chart[id(tree)].get(chart, ())
         return self._commits.among(paths)
 
     def _of_build(self, tree: Tree, build: Build) -> Iterator[str]:
         if build.is_chart:
             crds = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
-            yield from set(self._charts[id(tree)].get(build.folder, ())) - set(self._below.get(crds, ()))
+            yield from set(self._by_chart[id(tree)].get(build.folder, ())) - set(self._below.get(crds, ()))
             yield from build.values
         elif build.by_plugin:
             yield from below(build.folder, self._paths)
             yield from build.files
         else:
-            own = self._commits.among(build.files)
-            # Of a plain folder, only manifests are applied. Any other file there has another purpose.
-            yield from (
-                path for path in own if build.folders or path in tree.sources.problems or has_only_objects(tree, path)
-            )
-        for path in (*_unfollowed(tree, build), *(of_charts(tree, build) if build.partial else ())):
+            for path in self._commits.among(build.files):
+                # Of a plain folder, only manifests are applied. Any other file there has another purpose.
+                if build.folders or path in tree.sources.problems or has_only_objects(tree, path):
+                    yield path
+        unrecorded = list(_unfollowed(tree, build))
+        if build.partial:
+            unrecorded += of_charts(tree, build)
+        for path in unrecorded:
             yield from self._below.get(path, ())
 
-    def _values_of_remote_charts(self, by: Object) -> Iterator[str]:
-        for source in by.root.items("spec", "sources"):
-            for entry in (each for each in source.items("helm", "valueFiles") if each.text().startswith("$")):
-                pattern = os.path.normpath(entry.text().partition("/")[2])
-                yield from (path for path, name in self._commits.changed.items() if fnmatchcase(name, pattern))
+    def _values_of_remote_charts(self, application: Object) -> Iterator[str]:
+        for source in application.root.items("spec", "sources"):
+            for entry in source.items("helm", "valueFiles"):
+                if entry.text().startswith("$"):  # `$values/PATH` starts at the root of another source
+                    pattern = os.path.normpath(entry.text().partition("/")[2])
+                    yield from (path for path, name in self._commits.changed.items() if fnmatchcase(name, pattern))
 
 
 def has_only_objects(tree: Tree, path: str) -> bool:
@@ -147,45 +179,62 @@ def has_only_objects(tree: Tree, path: str) -> bool:
 
 def _unfollowed(tree: Tree, build: Build) -> Iterator[str]:
     for folder in build.folders:
-        content = tree.sources.kustomization(folder) or Node({}, Place(folder, 1))
-        for key in content.entries().keys() & _NAMING_FILES:
-            entries = (each.at("path") or each for each in content.items(key))
-            yield from (os.path.normpath(f"{folder}/{each.text()}") for each in entries if each.text())
+        content = tree.sources.kustomization(folder)
+        if content is None:
+            continue
+        for key in _NAMING_FILES:
+            for entry in content.items(key):
+                name = (entry.at("path") or entry).text()
+                if name:
+                    yield os.path.normpath(f"{folder}/{name}")
 
 
-def _follow_upstream(commits: Range, found: list[Reader]) -> None:
+def _follow_upstream(commits: Range, all_readers: list[Reader]) -> None:
     """Give each reader whose manifest or variables have changed the files that may be the cause."""
-    waiting = {each: places for each in found if (places := _changed_inputs(each))}
-    if not waiting:
+    changed_inputs = {}
+    for reader in all_readers:
+        if places := _changed_inputs(reader):
+            changed_inputs[reader] = places
+    if not changed_inputs:
         return
-    owners = grouped(
-        (item.root.place, reader)
-        for reader in found
-        for _, applier in reader.sides
-        for item in applier.objects
-        if item.kind == "ConfigMap" or (item.group, item.kind) in APPLIERS
-    )
+    parents = grouped(_applied_inputs(all_readers))
     is_growing = True
     while is_growing:  # an applier's parent may have changed through its own parent
         is_growing = False
-        for reader, places in waiting.items():
-            files = set(commits.among(place.path for place in places))
-            for owner in (each for place in places for each in owners.get(place, ())):
-                files |= (owner.files - owner.resources) | owner.upstream
+        for reader, places in changed_inputs.items():
+            files = commits.among(place.path for place in places)
+            for place in places:
+                for parent in parents.get(place, ()):
+                    files |= (parent.files - parent.resources) | parent.upstream  # `shared` would be cached too early
             is_growing |= files != reader.upstream
-            reader.upstream = frozenset(files)
+            reader.upstream = files
+
+
+def _applied_inputs(all_readers: list[Reader]) -> Iterator[tuple[Place, Reader]]:
+    """Yield the place of each object that can be an input of an applier, with the reader that applies it."""
+    for reader in all_readers:
+        for _, applier in reader.sides:
+            for item in applier.objects:
+                if item.kind == "ConfigMap" or (item.group, item.kind) in APPLIERS:
+                    yield item.root.place, reader
 
 
 def _changed_inputs(reader: Reader) -> set[Place]:
-    found = {applier.by.root.place for _, applier in reader.sides if applier.by and reader.is_edited}
-    now, was = (
-        [item for build in each.builds for _, item in build.supplied if item] if each else []
-        for each in (reader.now, reader.was)
-    )
-    if len(now) != len(was) or not all(map(_are_same, now, was)):
-        found |= {item.root.place for item in (*now, *was)}
-    return found
+    places = set()
+    if reader.is_edited:
+        places = {applier.by.root.place for _, applier in reader.sides if applier.by}
+    after = variable_sources(reader.after)
+    before = variable_sources(reader.before)
+    if len(after) != len(before) or not all(map(_are_same, after, before)):
+        places |= {source.root.place for source in (*after, *before)}
+    return places
 
 
-def _are_same(one: Object | None, other: Object | None) -> bool:
-    return one is not None and other is not None and is_same(one.root, other.root)
+def variable_sources(applier: Applier | None) -> list[Object]:
+    if applier is None:
+        return []
+    return [source for _, source in supplied_to(applier) if source]
+
+
+def _are_same(new: Object | None, old: Object | None) -> bool:
+    return new is not None and old is not None and is_same(new.root, old.root)

@@ -6,6 +6,7 @@ from typing import Any
 
 from guards.kube.access import CLUSTER
 from workflows.plan.accounting import fields
+from workflows.plan.accounting.fields import plain_at
 from workflows.plan.accounting.model import Doubt
 from workflows.plan.changes import place_of
 from workflows.verify.appliers.model import Applier
@@ -51,14 +52,26 @@ OF_A_CLASS = (
 
 def edits(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
     """Compare the pools of a Cluster or a ClusterClass by name, and leave out those that only one version has."""
-    path = (*topology.TOPOLOGY, "workers") if item.is_a(CLUSTER) else ("spec", "workers")
-    roots = [item.root, old.root]
+    workers = (*topology.TOPOLOGY, "workers") if item.is_a(CLUSTER) else ("spec", "workers")
+    root, old_root = item.root, old.root
     for field in ("machineDeployments", "machinePools"):
-        pools = [{each.text("name") or each.text("class"): each for each in root.items(*path, field)} for root in roots]
-        shared = [{name: each for name, each in own.items() if all(name in other for other in pools)} for own in pools]
-        roots = [_with(root, (*path, field), own) for root, own in zip(roots, shared, strict=True)]
-    found = fields.meaningful(Object(roots[0]), Object(roots[1]))
-    return {path: values for path, values in found.items() if any(each not in (None, {}) for each in values)}
+        path = (*workers, field)
+        root = _with(root, path, _shared_pools(item, old, path))
+        old_root = _with(old_root, path, _shared_pools(old, item, path))
+    edited = {}
+    for leaf, values in fields.meaningful(Object(root), Object(old_root)).items():
+        if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
+            edited[leaf] = values
+    return edited
+
+
+def _shared_pools(item: Object, other: Object, path: tuple[str, ...]) -> dict[str, Node]:
+    names = {_pool_name(pool) for pool in other.root.items(*path)}
+    return {_pool_name(pool): pool for pool in item.root.items(*path) if _pool_name(pool) in names}
+
+
+def _pool_name(pool: Node) -> str:
+    return pool.text("name") or pool.text("class")  # in a ClusterClass, it has only the latter
 
 
 def _with(node: Node, path: tuple[str, ...], content: dict[str, Node]) -> Node:
@@ -75,22 +88,32 @@ def size_is_live(old: Object, path: Path) -> bool:
 
 def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the Cluster's ClusterClass, and those of its templates that the Cluster's pools use."""
-    if of_class := topology.class_of(tree, applier, cluster):
-        yield of_class
-        used = {"", *(pool.text("class") for pool in topology.pools_of(cluster))}
-        references = (each for (name, _), each in templates_of(of_class).items() if name in used)
-        yield from filter(None, (topology.there(tree, applier, each) for each in references))
+    cluster_class = topology.class_of(tree, applier, cluster)
+    if cluster_class is None:
+        return
+    yield cluster_class
+    used_classes = {pool.text("class") for pool in topology.pools_of(cluster)}
+    for (pool_class, _), reference in templates_of(cluster_class).items():
+        if pool_class and pool_class not in used_classes:  # a template without a pool class is always used
+            continue
+        if template := topology.there(tree, applier, reference):
+            yield template
 
 
 def of_classes(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield a doubt for each Cluster with an input that may start a rollout, and the objects that have its inputs."""
-    for pair in (each for each in both(after, before) if each.now[1].is_a(CLUSTER)):
-        new, former = _inputs(Seen(after, *pair.now)), _inputs(Seen(before, *pair.was))
-        item = pair.now[1]
-        for name in [key for key in new | former if _differs(key, new, former)][:1]:
-            text = f"{name} has changed, and plan does not evaluate that"
-            doubt = Doubt(str(item), item.place("spec"), text, frozenset(), None, place_of(after, pair.now), True)
-            yield doubt, [item, *made_from(after, *pair.now)]
+    for pair in both(after, before):
+        applier, item = pair.now
+        if not item.is_a(CLUSTER):
+            continue
+        new = _inputs(Seen(after, *pair.now))
+        former = _inputs(Seen(before, *pair.was))
+        changed = [key for key in new | former if _differs(key, new, former)]
+        if changed:
+            text = f"{changed[0]} has changed, and plan does not evaluate that"
+            cluster = place_of(after, pair.now)
+            doubt = Doubt(str(item), item.place("spec"), text, frozenset(), cluster=cluster, is_firm=True)
+            yield doubt, [item, *made_from(after, applier, item)]
 
 
 def _differs(key: str, new: dict[str, Any], former: dict[str, Any]) -> bool:
@@ -102,39 +125,42 @@ def _differs(key: str, new: dict[str, Any], former: dict[str, Any]) -> bool:
 
 def _inputs(seen: Seen) -> dict[str, Any]:
     """Return the Cluster's fields whose change can start a rollout, but whose effect `plan` cannot predict."""
-    cluster = seen.cluster
-    found = {"spec.controlPlaneRef": [cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name")]}
-    spec = cluster.root.at(*topology.TOPOLOGY)
-    return found | _topology_inputs(seen, spec) if spec else found
+    root = seen.cluster.root
+    inputs = {"spec.controlPlaneRef": [root.text("spec", "controlPlaneRef", key) for key in ("kind", "name")]}
+    if spec := root.at(*topology.TOPOLOGY):
+        inputs |= _topology_inputs(seen, spec)
+    return inputs
 
 
 def _topology_inputs(seen: Seen, spec: Node) -> dict[str, Any]:
-    of_cluster = seen.tree, seen.applier, seen.cluster
-    of_class = topology.class_of(*of_cluster)
-    found = {"topology.variables": _plain(spec, "variables")}
-    found["topology.controlPlane"] = [_plain(spec, "controlPlane", key) for key in ("variables", "rollout")]
-    if not any(topology.control_plane(*of_cluster)):
-        found["topology.version"] = spec.text("version")
+    cluster_class = topology.class_of(seen.tree, seen.applier, seen.cluster)
+    inputs = {"topology.variables": plain_at(spec, "variables")}
+    inputs["topology.controlPlane"] = [plain_at(spec, "controlPlane", key) for key in ("variables", "rollout")]
+    if not any(topology.control_plane(seen.tree, seen.applier, seen.cluster)):  # else `rolled` predicts the upgrade
+        inputs["topology.version"] = spec.text("version")
     for field in ("machineDeployments", "machinePools"):
+        keys = ["variables", "version"]
+        if field == "machinePools" or cluster_class is None:  # else `rolled` compares the templates of the classes
+            keys.append("class")
         for pool in spec.items("workers", field):
-            evaluated = field == "machineDeployments" and of_class
-            keys = ("variables", "version") if evaluated else ("variables", "version", "class")
             holds = pool.entries("metadata", "annotations").keys() & _HOLDS
-            found[f"pool {pool.text('name')}"] = [holds, *(_plain(pool, key) for key in keys)]
-    if of_class is None:
-        return found | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
-    parts = ("patches",), ("variables",), ("workers", "machinePools")
-    found["its ClusterClass"] = [_plain(of_class.root, "spec", *path) for path in parts]
-    if re.search(r"builtin\.[\w.]*\b(replicas|metadata)", repr(found["its ClusterClass"])):
-        found["a size or a label that its ClusterClass uses"] = [_plain(seen.cluster.root, "metadata"), spec.plain()]
-    found["an inline template of its class"] = inline_templates_of(of_class)
-    for (pool_class, part), reference in templates_of(of_class).items():
+            inputs[f"pool {pool.text('name')}"] = [holds, *(plain_at(pool, key) for key in keys)]
+    if cluster_class is None:
+        return inputs | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}
+    return inputs | _class_inputs(seen, spec, cluster_class)
+
+
+def _class_inputs(seen: Seen, spec: Node, cluster_class: Object) -> dict[str, Any]:
+    paths = ("patches",), ("variables",), ("workers", "machinePools")
+    unevaluated = [plain_at(cluster_class.root, "spec", *path) for path in paths]
+    inputs: dict[str, Any] = {"its ClusterClass": unevaluated}
+    # A patch can copy these into a template, so that a harmless edit of the Cluster starts a rollout.
+    if re.search(r"builtin\.[\w.]*\b(replicas|metadata)", repr(unevaluated)):
+        inputs["a size or a label that its ClusterClass uses"] = [plain_at(seen.cluster.root, "metadata"), spec.plain()]
+    inputs["an inline template of its class"] = inline_templates_of(cluster_class)
+    for (pool_class, part), reference in templates_of(cluster_class).items():
         if not pool_class and part != "infrastructure":
             template = topology.there(seen.tree, seen.applier, reference)
-            found[f"the {part} template of its class"] = _plain(template.root, "spec") if template else reference.name
-    return found
-
-
-def _plain(node: Node, *path: str) -> Any:
-    found = node.at(*path)
-    return found.plain() if found else None
+            content = plain_at(template.root, "spec") if template else reference.name
+            inputs[f"the {part} template of its class"] = content
+    return inputs

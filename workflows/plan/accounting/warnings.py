@@ -13,12 +13,24 @@ from workflows.yamls.located import Place
 
 def warnings(doubts: Iterable[Doubt], since: str) -> Iterator[Finding]:
     """Yield one warning for each cause, which names the objects that it may affect. Machines come first."""
-    doubts = sorted(doubts, key=lambda each: (not (each.affects and has_machines(each.affects)), not each.is_firm))
-    for several in grouped(((each.name, each.text), each) for each in doubts).values():
-        first = several[0]
-        affected = dict.fromkeys(
-            str(each.affects) for each in several if each.affects and str(each.affects) != first.name
-        )
-        text = f"{first.text}; this may affect {few(affected)}" if affected else first.text
-        file = first.at.path if first.at.path in first.files else min(first.files, default=first.at.path)
-        yield first.finding or warning("unread", first.name, first.at, text, next=diff(since, Place(file, 1)))
+    by_cause = grouped(((doubt.name, doubt.text), doubt) for doubt in sorted(doubts, key=_rank))
+    for same_cause in by_cause.values():
+        yield same_cause[0].finding or _warning(same_cause, since)
+
+
+def _rank(doubt: Doubt) -> tuple[bool, bool]:
+    affects_machines = doubt.affects is not None and has_machines(doubt.affects)
+    return not affects_machines, not doubt.is_firm
+
+
+def _warning(same_cause: list[Doubt], since: str) -> Finding:
+    first = same_cause[0]
+    affected = dict.fromkeys(str(doubt.affects) for doubt in same_cause if doubt.affects)
+    affected.pop(first.name, None)
+    text = first.text
+    if affected:
+        text += f"; this may affect {few(affected)}"
+    file = first.at.path
+    if first.files and file not in first.files:  # its diff would be empty
+        file = min(first.files)
+    return warning("unread", first.name, first.at, text, next=diff(since, Place(file, 1)))
