@@ -15,6 +15,7 @@ from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import reasons, shown
 
 ON_DELETE = "OnDelete"
+CANNOT_TELL = "cannot tell whether machines are replaced"
 OFFLINE = ("the cluster's health", "its hosts", "whether images exist")
 """What a plan of commits does not check. With a cluster, it does check the first."""
 
@@ -63,7 +64,7 @@ def nothing(found: Plan | Commits) -> str:
         return f"{found.commits}: not feasible: {_hosts(found)}"
     if found.unread:
         verdict = "not feasible, and " if found.exit else ""
-        return f"{found.commits}: {verdict}cannot tell whether machines are replaced; not read: {few(found.unread)}"
+        return f"{found.commits}: {verdict}{CANNOT_TELL}; not read: {few(found.unread)}"
     verdict = "not feasible, although " if found.exit else ""
     return f"{found.commits}: {verdict}no machine is replaced{_assumption(found)}"
 
@@ -101,31 +102,50 @@ def time_of(plan: Plan) -> str:
 
 def headline(plan: Plan) -> str:
     """Return a one-sentence summary of the plan."""
-    idle = plan.exit == 0 and (plan.decision not in ("", Decision.ROLL) or not plan.pools)
     unread = f"; not read: {few(plan.unread)}" if plan.unread else ""
-    if idle and not plan.removals:
-        return f"cannot tell whether machines are replaced{unread}" if unread else plan.sentence + _assumption(plan)
-    counts = [(each, _count(each) if plan.looked_at and not _is_unseen(each) else each.replicas) for each in plan.pools]
-    rolling = [count for each, count in counts if each.strategy != ON_DELETE]
-    waiting = [count for each, count in counts if each.strategy == ON_DELETE]
-    order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
-    pools = f" in {len(rolling)} pools{order}" if len(rolling) > 1 else ""
-    feasible = "feasible" if plan.exit == 0 else "not feasible"
-    unknown = (
-        "; no estimate: no complete rollout has been recorded yet"
-        if plan.looked_at and plan.pools and not plan.left
-        else ""
-    )
-    is_empty = not (plan.pools or plan.removals or unread)
-    parts = [f"{plural(sum(rolling), 'machine')} to replace{pools}"] if rolling or is_empty else []
-    parts += [f"{plural(sum(waiting), 'machine')} outdated until you delete them"] if waiting else []
-    parts += [*_removed(plan.removals), *([_hosts(plan)] if plan.hosts else ())]
-    what = ", ".join(parts) or "cannot tell whether machines are replaced"
-    unchecked = [few(plan.not_checked)] if plan.not_checked else []
+    is_rolling = bool(plan.pools) and plan.decision in ("", Decision.ROLL)
+    if plan.exit == 0 and not is_rolling and not plan.removals:
+        if unread:  # the sentence of preflight would read as an all-clear
+            return f"{CANNOT_TELL}{unread}"
+        return plan.sentence + _assumption(plan)
+    verdict = "feasible" if plan.exit == 0 else "not feasible"
+    text = f"{verdict}: {', '.join(_effects(plan)) or CANNOT_TELL}"
+    if plan.looked_at and plan.pools and not plan.left:
+        text += "; no estimate: no complete rollout has been recorded yet"
+    return f"{text}{unread}{_assumption(plan)}{_not_checked(plan)}"
+
+
+def _effects(plan: Plan) -> Iterator[str]:
+    rolling = []
+    waiting = []
+    for pool in plan.pools:
+        # Where the machines were not read, all of them count.
+        count = _count(pool) if plan.looked_at and not _is_unseen(pool) else pool.replicas
+        if pool.strategy == ON_DELETE:
+            waiting.append(count)
+        else:
+            rolling.append(count)
+    to_replace = f"{plural(sum(rolling), 'machine')} to replace"
+    is_empty = not (plan.pools or plan.removals or plan.unread)
+    if len(rolling) > 1:
+        order = ", in the order below" if plan.enforced or plan.sequential else " at the same time"
+        yield f"{to_replace} in {len(rolling)} pools{order}"
+    elif rolling or is_empty:
+        yield to_replace
+    if waiting:
+        yield f"{plural(sum(waiting), 'machine')} outdated until you delete them"
+    yield from _removed(plan.removals)
+    if plan.hosts:
+        yield _hosts(plan)
+
+
+def _not_checked(plan: Plan) -> str:
+    subjects = []
+    if plan.not_checked:
+        subjects.append(few(plan.not_checked))
     if plan.commits and plan.exit == 0:
-        unchecked += OFFLINE[1:] if plan.looked_at else OFFLINE
-    not_checked = f"; not checked: {', '.join(unchecked)}" if unchecked else ""
-    return f"{feasible}: {what}{unknown}{unread}{_assumption(plan)}{not_checked}"
+        subjects += OFFLINE[1:] if plan.looked_at else OFFLINE
+    return f"; not checked: {', '.join(subjects)}" if subjects else ""
 
 
 def _is_unseen(pool: PoolPlan) -> bool:

@@ -90,18 +90,11 @@ def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
     return ".", files
 
 
-def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
-    """Print the `verify` report and set the exit code.
-
-    The command fails if the report has errors, or if the requested files or changes could not be verified. `asked` is
-    true if the user passed --since.
-    """
+def _require_files(report: "Report", where: str, options: "Options") -> None:
+    """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording import few
-    from workflows.verify.findings import Level
-    from workflows.verify.render import rendered, summary
     from workflows.verify.settings import NAME
 
-    where = shell.path(folder)
     if not report.files and report.left_out:
         text = f"{where}: all {report.left_out} YAML files are excluded (--exclude, {NAME}), nothing was verified"
         without = f"capi-rollout verify {where}" if options.exclude else f"cat {where}/{NAME}"
@@ -114,6 +107,19 @@ def _tell(report: "Report", output: Form, folder: str, options: "Options", *, as
         if len(report.missed) == len(options.only):
             raise _usage(f"{message}, nothing was verified. Next: capi-rollout verify .")
         say(message)
+
+
+def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
+    """Print the `verify` report and set the exit code.
+
+    The command fails if the report has errors, or if the requested files or changes could not be verified. `asked` is
+    true if the user passed --since.
+    """
+    from workflows.verify.findings import Level
+    from workflows.verify.render import rendered, summary
+
+    where = shell.path(folder)
+    _require_files(report, where, options)
     missing = report.unseen if asked else ""
     if text := rendered(report, output, missing):
         typer.echo(as_typed(text) if output is Form.TABLE else text)

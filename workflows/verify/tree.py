@@ -239,27 +239,40 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     """
     roots = _roots(tree, context)
     loose = [path for path in context.paths if not tree.governed(path)]
-    first = unnamed(context, roots, loose, tree.folder)
-    context.known = [*(item for applier in first for item in applier.objects), *tree.written]
-    named = arrivals.named(first, context)
-    files = {path for applier in named for path in applier.files}
-    folders = {at for applier in named for build in applier.builds for at in build.folders}
-    # Appliers of only templates or workflows do not show what applies the clusters.
-    machines = any(item.is_pool or item.is_a(CLUSTER) for applier in named for item in applier.objects)
-    known = machines and not context.anywhere and not brings_appliers(tree)
-    rest = unnamed(
-        context,
-        [each for each in roots if each not in folders],
-        [path for path in loose if path not in files],
-        tree.folder,
-    )
-    engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
+    entry_points = unnamed(context, roots, loose, tree.folder)
+    context.known = [*_objects_of(entry_points), *tree.written]
+    named = arrivals.named(entry_points, context)
     yield from named
-    for applier in rest:
-        yield from _reached(replace(applier, engine=engine), known)
-    left = sorted(each for each in context.charts.folders - context.charts.used if _makes_objects(tree, each))
-    if charts := context.charts.alone(left):
-        yield Applier("charts", engine, charts, reached=not known)
+
+    # Appliers of only templates or workflows do not show what applies the clusters.
+    applies_machines = any(item.is_pool or item.is_a(CLUSTER) for item in _objects_of(named))
+    are_all_known = applies_machines and not context.anywhere and not brings_appliers(tree)
+    engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
+    for applier in _unreferenced(tree, context, named, roots, loose):
+        yield from _reached(replace(applier, engine=engine), are_all_known)
+    unused = sorted(chart for chart in context.charts.folders - context.charts.used if _makes_objects(tree, chart))
+    if builds := context.charts.alone(unused):
+        yield Applier("charts", engine, builds, reached=not are_all_known)
+
+
+def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
+    for applier in appliers:
+        yield from applier.objects
+
+
+def _unreferenced(
+    tree: Tree, context: Context, named: list[Applier], roots: list[str], loose: list[str]
+) -> list[Applier]:
+    """Return the kustomizations among `roots`, and the folders of the `loose` files, that no named applier reads."""
+    used_files = set()
+    used_folders = set()
+    for applier in named:
+        used_files |= applier.files
+        for build in applier.builds:
+            used_folders |= build.folders
+    unused_roots = [folder for folder in roots if folder not in used_folders]
+    unused_files = [path for path in loose if path not in used_files]
+    return unnamed(context, unused_roots, unused_files, tree.folder)
 
 
 def _has_only_flux(tree: Tree) -> bool:

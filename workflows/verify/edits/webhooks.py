@@ -1,7 +1,6 @@
 """What the validating webhooks of Cluster API 1.14 and of the Talos providers reject, beyond the schemas."""
 
 import re
-from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -36,6 +35,16 @@ _FORMS = {
 """Strings whose form the schema does not state: a pattern for the path, one for the value, and the problem."""
 _FIXED_IN_KUBEADM = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
+_UNIQUE_KEYS = {
+    (CLUSTER, "apiServer", "extraArgs"): "name",
+    (CLUSTER, "controllerManager", "extraArgs"): "name",
+    (CLUSTER, "scheduler", "extraArgs"): "name",
+    (CLUSTER, "etcd", "local", "extraArgs"): "name",
+    ("files",): "path",
+    (INIT, "nodeRegistration", "kubeletExtraArgs"): "name",
+    (JOIN, "nodeRegistration", "kubeletExtraArgs"): "name",
+}
+"""The lists of a kubeadm config, each with the key in which its items must differ."""
 _CA_DAYS = 3650
 _NEWEST_COREDNS = [1, 14, 7]
 """The newest CoreDNS to which the provider can migrate a Corefile."""
@@ -110,33 +119,41 @@ def _of_labels(spec: Any) -> Iterator[Objection]:
 
 def _of_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
     yield from _of_alternatives(config, root)
-    components = (
-        (CLUSTER, "apiServer"),
-        (CLUSTER, "controllerManager"),
-        (CLUSTER, "scheduler"),
-        (CLUSTER, "etcd", "local"),
-    )
-    keys = {(*each, "extraArgs"): "name" for each in components} | {("files",): "path"}
-    for path, key in (keys | {(each, "nodeRegistration", "kubeletExtraArgs"): "name" for each in (INIT, JOIN)}).items():
-        if any(count > 1 for count in Counter(str(at(each, key)) for each in items(config, *path)).values()):
-            yield Objection((*root, *path), f"has two items with the same {key}")
-    for number, each in enumerate(items(config, "diskSetup", "partitions") if item.version == "v1beta2" else ()):
-        if (at(each, "layout") is None) == (at(each, "diskLayout") is None):
-            yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
-    for number, each in enumerate(items(config, "diskSetup", "partitions")):
-        shares = [at(part, "percentage") for part in items(each, "diskLayout")]
-        if sum(share for share in shares if type(share) is int) > 100:
-            yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
+    yield from _of_duplicates(config, root)
+    yield from _of_partitions(item, config, root)
     if at(config, "format") == "ignition":
         yield _gated((*root, "format"), "KubeadmBootstrapFormatIgnition")
     elif at(kubeadm.typed(config), "ignition"):
         yield Objection((*root, "ignition"), "needs format: ignition")
-    if item.kind != "KubeadmConfigTemplate":
-        if at(config, INIT, *HEALTH_TIMEOUT) != at(config, JOIN, *HEALTH_TIMEOUT):
-            yield Objection((*root, JOIN, *HEALTH_TIMEOUT), f"must equal that of {INIT}")
-        days, limit = (at(config, CLUSTER, f"{each}ValidityPeriodDays") for each in ("certificate", "caCertificate"))
-        if type(days) is int and days > (limit if type(limit) is int else _CA_DAYS):
-            yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
+    if item.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
+        return
+    if at(config, INIT, *HEALTH_TIMEOUT) != at(config, JOIN, *HEALTH_TIMEOUT):
+        yield Objection((*root, JOIN, *HEALTH_TIMEOUT), f"must equal that of {INIT}")
+    days = at(config, CLUSTER, "certificateValidityPeriodDays")
+    ca_days = at(config, CLUSTER, "caCertificateValidityPeriodDays")
+    if type(ca_days) is not int:
+        ca_days = _CA_DAYS
+    if type(days) is int and days > ca_days:
+        yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
+
+
+def _of_duplicates(config: Any, root: Path) -> Iterator[Objection]:
+    for path, key in _UNIQUE_KEYS.items():
+        values = [str(at(entry, key)) for entry in items(config, *path)]
+        if len(set(values)) < len(values):
+            yield Objection((*root, *path), f"has two items with the same {key}")
+
+
+def _of_partitions(item: Object, config: Any, root: Path) -> Iterator[Objection]:
+    partitions = items(config, "diskSetup", "partitions")
+    if item.version == "v1beta2":
+        for number, partition in enumerate(partitions):
+            if (at(partition, "layout") is None) == (at(partition, "diskLayout") is None):
+                yield Objection((*root, "diskSetup", "partitions", number), "must have either layout or diskLayout")
+    for number, partition in enumerate(partitions):
+        shares = [at(part, "percentage") for part in items(partition, "diskLayout")]
+        if sum(share for share in shares if type(share) is int) > 100:
+            yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
 
 
 def _of_alternatives(config: Any, root: Path) -> Iterator[Objection]:

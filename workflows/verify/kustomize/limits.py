@@ -35,25 +35,45 @@ def unfollowed(sources: Sources, folder: str, content: Node, build: Build) -> No
     """Add a finding to `build` for each kustomize feature in use that `verify` cannot evaluate and that may change or
     add objects.
     """
-    objects = [each for each in build.objects if each.judged]
-    judged = few([str(each) for each in objects])
-    targets = [each for entry in content.items("replacements") for each in _targets(sources, folder, entry)]
-    if replaced := [str(item) for item in objects if any(_is_target(each, item) for each in targets)]:
+    judged = [item for item in build.objects if item.judged]
+    _report_copied_values(sources, folder, content, build, judged)
+    for key in ADD_UNSEEN:
+        node = content.at(key)
+        if node and node.value:  # only a warning, because a chart changes none of the other objects
+            build.unread(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
+    if judged:
+        _report_custom_fields(sources, folder, content, build, judged)
+
+
+def _report_copied_values(sources: Sources, folder: str, content: Node, build: Build, judged: list[Object]) -> None:
+    targets = []
+    for entry in content.items("replacements"):
+        targets += _targets(sources, folder, entry)
+    replaced = []
+    for item in judged:
+        if any(_is_target(target, item) for target in targets):
+            replaced.append(str(item))
+    if replaced:
         place = content.value["replacements"].place
         build.unread(place, f"replacements may change {few(replaced)}: their values are not known here")
     for key in CANNOT_FOLLOW:
-        if (node := content.at(key)) and node.value and judged:
-            build.unread(node.place, f"{key} may change {judged}: their values are not known here")
-    for key in ADD_UNSEEN:
-        if (node := content.at(key)) and node.value:
-            build.unread(node.place, f"{key}: what the charts hold is not verified", Level.WARNING)
-    for key in configured(sources, folder, content, build) if judged else ():
-        build.unread(content.value[key].place, f"with `configurations`, {key} may change any field of {judged}")
+        node = content.at(key)
+        if judged and node and node.value:
+            names = few(list(map(str, judged)))
+            build.unread(node.place, f"{key} may change {names}: their values are not known here")
+
+
+def _report_custom_fields(sources: Sources, folder: str, content: Node, build: Build, judged: list[Object]) -> None:
+    """Report the settings that make a known feature write other fields than usual."""
+    names = few(list(map(str, judged)))
+    for key in configured(sources, folder, content, build):
+        build.unread(content.value[key].place, f"with `configurations`, {key} may change any field of {names}")
     for entry in content.items("labels"):
-        if judged and (fields := entry.at("fields")):
-            build.unread(fields.place, f"labels are put into fields that may be those of {judged}")
-    if judged and content.at("openapi", "path") and (content.at("patches") or content.at("patchesStrategicMerge")):
-        build.unread(content.value["openapi"].place, f"with a schema of their own, patches may merge lists of {judged}")
+        if fields := entry.at("fields"):
+            build.unread(fields.place, f"labels are put into fields that may be those of {names}")
+    has_patches = content.at("patches") or content.at("patchesStrategicMerge")
+    if has_patches and content.at("openapi", "path"):
+        build.unread(content.value["openapi"].place, f"with a schema of their own, patches may merge lists of {names}")
 
 
 def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
