@@ -221,6 +221,10 @@ UNREAD |= {
     "chart with a cluster as a dependency": edit(SHOP, "shop/Chart.yaml", "version", "dependencies: [{name: aws-cluster}]\nversion"),
     "chart beside a remote base": edit(TREE | {BUILD: INFLATED + "resources: ['https://example.org/a?ref=1']"}, BUILD, "=1", "=2"),
     "chart of a cluster that is not applied": bump(release(), kustomization="resources: [b.yaml]", b=DEPLOYMENT),
+    "chart that waits for a provider": edit(TREE | {"by.yaml": flux("lab", "lab") + flux("apps", "apps", ", dependsOn: [{name: capi}]"), "apps/a.yaml": shop()}, "apps/a.yaml", "1.0.0", "2"),
+    "chart whose kubeconfig is used": bump(shop(), b=release(", kubeConfig: {secretRef: {name: shop-kubeconfig}}")),
+    "chart in a configured namespace": edit(TREE | {"rollout.yaml": "clusters: [{name: a, namespace: x}]", "apps/a.yaml": shop(", targetNamespace: x")}, "apps/a.yaml", "1.0.0", "2"),
+    "chart with workers in a generated Secret": edit(generated("Secret") | {"apps/a.yaml": shop(FROM_MAP.replace("ConfigMap", "Secret")), "apps/values.yaml": "workers: 3"}, "apps/a.yaml", "1.0.0", "2"),
     "add-on for machines": bump(ADD_ON.replace("dns", "cluster-autoscaler")),
     "listed values of a chart": listed(edit(TREE | {"lab/a.yaml": release(FROM_MAP), "apps/a.yaml": MAP}, "apps/a.yaml", "a: 1", "a: 2")),
     "listed release of a local chart": listed(edit(SHOP | {"shop/templates/b.yaml": HOST}, "apps/a.yaml", "5m", "5m, values: {a: 2}")),
@@ -238,6 +242,12 @@ ASSUMED = {
     "local": edit(SHOP, "shop/templates/a.yaml", "web:1", "web:2"),
     "in a kustomization": edit(TREE | {BUILD: INFLATED}, BUILD, "1.0.0", "2"),
     "add-on": bump(ADD_ON),
+    "generated values": edit(
+        generated("ConfigMap") | {"apps/a.yaml": shop(FROM_MAP), "apps/names.yaml": NAMES + "# kind: HelmRelease"},
+        "apps/a.yaml",
+        "1.0.0",
+        "2",
+    ),
     "cluster of storage": bump(shop().replace("chart: shop", "chart: rook-ceph-cluster")),
     "not applied": bump(shop(), kustomization="resources: [b.yaml]", b=DEPLOYMENT),
 }

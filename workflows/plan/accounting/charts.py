@@ -11,17 +11,19 @@ from workflows.plan.accounting.fields import leaves
 from workflows.plan.accounting.kinds import NAMES_MACHINES, OF_PROVIDERS, Role, is_add_on, role_of
 from workflows.plan.accounting.model import Paths
 from workflows.verify.appliers.model import Applier
+from workflows.verify.configs import entries_in
+from workflows.verify.files import below
 from workflows.verify.inputs import content_of, named_by
 from workflows.verify.kustomize.limits import ADD_UNSEEN
 from workflows.verify.objects import Object
 from workflows.verify.rules.topology import TOPOLOGY
-from workflows.verify.tree import BRINGS, Applied, Tree
+from workflows.verify.tree import BRINGS, Applied, Tree, name_of
 from workflows.yamls.located import Node
 
 _IN_CONTENT = re.compile(
     r"\b(capi|capm3|kubeadm\w*|metal3|ironic|sidero|tinkerbell|kamaji|k0smotron|turtles|bmc|clusterclass)\b"
-    r"|\b(control_?plane\w*|(machine|node|worker)_?(pool|group|template|count)s?|machines|talos\w*)[\"']?:"
-    r"|(kubernetes|k8s)_?version|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d|kind\W+Namespace\b",
+    r"|\b(control_?plane\w*|(machine|node|worker)_?(pool|group|template|count)s?|machines|workers|talos\w*)[\"']?:"
+    r"|(kubernetes|k8s)[\W_]{0,8}version|\bversion\W+v1\.(2[5-9]|[34]\d)\.\d|kind\W+Namespace\b",
     re.IGNORECASE,
 )
 """Providers, the usual values of a cluster's chart, and a Namespace, which may be that of a pool."""
@@ -47,7 +49,8 @@ class ChartJudge:
             return False
         if self._is_near_machines(applier) or any(map(_IN_NAME.search, self._names(applier))):
             return False
-        return not any(map(_points_to_machines, self._texts(applier, changed)))
+        texts = *self._texts(applier, changed), *self._surroundings(applier)
+        return not any(map(_points_to_machines, texts))
 
     def is_harmless_add_on(self, item: Object) -> bool:
         """Judge a HelmChartProxy by its chart alone: its kind, namespace and selector always point to Cluster API."""
@@ -89,6 +92,8 @@ class ChartJudge:
         namespaces = {applier.namespace, *namespaces} - {""} or {"default"}
         if applier.by:
             namespaces.add(applier.by.namespace)
+            if applier.by.name in self._cluster_names:
+                return True
             if any(os.path.dirname(item.path) == os.path.dirname(applier.by.path) for _, item in self._machine_objects):
                 return True
         # A namespace with a variable may be any.
@@ -125,6 +130,29 @@ class ChartJudge:
             # The `kind` of a kustomization would be taken for that of Flux.
             yield (text or "").replace("Kustomization", "") if os.path.basename(path) in FILE_NAMES else text or ""
 
+    def _surroundings(self, applier: Applier) -> Iterator[str]:
+        """Yield what applies the release, what that waits for, and the values files that lie beside the release."""
+        release = applier.by
+        if release is None:
+            return
+        for parent, item in self._tree.around(applier, name_of).get(release.name, ()):
+            if item.root.place != release.root.place:
+                continue
+            if parent.by:
+                yield parent.by.name
+                yield from (entry.text("name") for entry in parent.by.root.items("spec", "dependsOn"))
+            for path in below(os.path.dirname(release.path) or ".", sorted(parent.files - self._manifests)):
+                # The settings of kustomize lie there too, and name the kind of the release.
+                yield BRINGS.sub("", self._tree.sources.text(path) or "")
+
+    @cached_property
+    def _cluster_names(self) -> set[str]:
+        """Return the clusters that a config file names, or to which Flux deploys with Cluster API's kubeconfig."""
+        names = set(self._tree.entries)
+        for _, item in self._tree.applied:
+            names.add(item.root.text("spec", "kubeConfig", "secretRef", "name").removesuffix("-kubeconfig"))
+        return names
+
     @cached_property
     def _manifests(self) -> set[str]:
         return {item.path for item in self._tree.written}
@@ -141,8 +169,8 @@ class ChartJudge:
 
     @cached_property
     def _namespaces(self) -> set[str]:
-        """Return the namespaces of the Cluster API objects and hosts, and of what those refer to."""
-        namespaces = set()
+        """Return the namespaces of the configured clusters, of Cluster API objects and hosts, and of their inputs."""
+        namespaces = {entry.namespace for entry in entries_in(self._tree.documents)}
         for applier, item in self._machine_objects:
             namespaces.add(item.namespace or applier.namespace or "default")
             if item.kind in ("Cluster", "ExtensionConfig"):  # a chart may bring its class, or its server
