@@ -8,7 +8,7 @@ from typing import Final, assert_type, cast
 from hera.workflows import Container, Resource, WorkflowTemplate, script
 
 import guards
-from workflows import Hook, Site, Storage, drill, hera_workflow, rollout, run_hook, step, submit, wait
+from workflows import Hook, Site, Storage, drill, hera_workflow, rollout, run_hook, simulate, step, submit, wait
 
 
 @script()
@@ -52,6 +52,12 @@ def impossible_comparisons(site: Site, cluster: guards.Cluster, result: guards.R
     print(cluster.machines()[0].scope == "all")  # type: ignore[comparison-overlap]
     print(wait("run").findings[0].rule == "g2")  # type: ignore[comparison-overlap]
     print(drill(site).rows[0].result == "failed")  # type: ignore[comparison-overlap]
+
+
+def wrong_simulation(site: Site) -> None:
+    run = simulate(site, "lab", {"scope": "worker"})  # type: ignore[arg-type]
+    print(run.outcome == "Succeeded")  # type: ignore[comparison-overlap]
+    print(run.hook_calls[0].phase == "after_machine")  # type: ignore[comparison-overlap]
 
 
 def correct_literals(site: Site, cluster: guards.Cluster, template: WorkflowTemplate) -> None:

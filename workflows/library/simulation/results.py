@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Literal
 
+from guards.library.arguments import PhaseName
 from guards.library.cluster import Cluster
 from guards.library.results import Finding
 
@@ -15,7 +16,7 @@ class HookCall:
 
     name: str
     """The name of the hook."""
-    phase: Literal["beforeRollout", "beforeMachine", "afterMachine", "afterRollout"]
+    phase: PhaseName
     """Its phase."""
     machine: str
     """The machine that goes, or has gone. Empty in `afterRollout`."""
