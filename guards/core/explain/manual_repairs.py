@@ -134,11 +134,13 @@ def manual_delete(poll: Poll, machine: Machine, when: str) -> Remedy:
         if peers:
             reason += " that has joined"
         return safe(f"{reason}, so do not delete it: etcd's data would go with it")
-    etcd = commands.talosctl(joined, "etcd")
-    checks = (
-        Step(f"{when}, check that all other members are healthy and have one leader", f"{etcd} status"),
-        Step("check that they are a majority of the members", f"{etcd} members"),
-    )
+    health = "that all other members are healthy and have one leader"
+    majority = "check that they are a majority of the members"
+    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
+        etcd = commands.talosctl(joined, "etcd")
+        checks = (Step(f"{when}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))
+    else:
+        checks = (Step(f"{when}, check with etcdctl {health}"), Step(majority))
     text = f"delete {machine.name} only if both are true, which skips all checks"
     return Remedy(text, commands.kubectl(poll, f"delete {MACHINES} {machine.name}"), Risk.QUORUM, checks)
 

@@ -37,8 +37,8 @@ def offer(poll: Poll, attempt: Attempt) -> Remedy:
 def _preparations(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Iterator[list[Step]]:
     """Yield the instructions that precede the run. The steps of one instruction share their text."""
     pool = attempt.pool
-    if attempt.marks:
-        yield [Step(f"make {names(attempt.targets)} go first", command) for command in _marks(poll, attempt)]
+    if attempt.marks and (marks := list(_marks(poll, attempt))):
+        yield [Step(f"make {names(attempt.targets)} go first", command) for command in marks]
     if attempt.outdates:
         commit = f"change the template of {pool} in git, or set its rollout.after"
         yield [Step(f"{commit}, so that all its machines are outdated")]

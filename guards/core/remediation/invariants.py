@@ -7,7 +7,7 @@ the run exits with code 1.
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from guards.core.evidence import Answer, EtcdView, Round
+from guards.core.evidence import Answer, EtcdView, Round, same_host
 from guards.core.lease_state import Action, LeaseState, State
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
@@ -161,6 +161,6 @@ def _may_host_this_pod(machine: Machine, poll: Poll, answers: Round) -> bool:
     if not pod_node:
         return True  # the pod could be on any machine
     answer = answers.machines.get(machine.uid)
-    if isinstance(answer, Answer) and answer.hostname == pod_node:
+    if isinstance(answer, Answer) and same_host(pod_node, answer.hostname):
         return True
-    return pod_node in (machine.node, *machine.hostnames)
+    return any(same_host(pod_node, name) for name in (machine.node, *machine.hostnames))

@@ -91,7 +91,7 @@ class Typist:
 
     def _etcd_allows(self, machine: MachineRecord, printed: Printed) -> bool:
         """Check etcd before a control-plane machine goes, if the message says how."""
-        if machine.pool is not self._cluster.control_plane or "talosctl" not in printed.message:
+        if machine.pool is not self._cluster.control_plane or not re.search("talosctl|etcdctl", printed.message):
             return True
         etcd = self._cluster.etcd
         others = [member for member in etcd.members if member.machine is not machine]

@@ -2,12 +2,18 @@
 
 import pytest
 
+from guards.core.explain.findings import summary
 from guards.core.explain.manual_repairs import manual_delete, manual_repairs
+from guards.core.explain.other_runs import stop_active_run
 from guards.core.explain.remedies import remedies
+from guards.core.explain.repair_attempts import Attempt
+from guards.core.explain.repair_offers import offer
+from guards.shared.check_specs import encode
 from guards.shared.remedies import Risk
 from guards.shared.sentences import advised
 from tests.support.core.builders import after
-from tests.support.gate.polls import STATES, cases, make_poll
+from tests.support.gate.polls import STATES, cases, machine_of, make_poll, pool_of, record
+from tests.support.rollouts.checked import CHECK
 
 ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
 MARK, UNMARK = ANNOTATE.format("w-3", "=true"), ANNOTATE.format("w-1", "-")
@@ -41,7 +47,7 @@ def test_deleting_the_only_control_plane_machine_is_never_offered(state):
 
 
 def test_etcd_is_checked_only_through_the_machines_that_can_be_reached():
-    poll = make_poll(cp="old+degraded new new+hostless")
+    poll = make_poll(cp="old+degraded new new+hostless", cp_pool={"provider": "talos"})
     assert manual_delete(poll, poll.snapshot.machines[0], "if").commands[0] == "talosctl -n cp-2 etcd status"
 
 
@@ -56,3 +62,30 @@ def test_override_of_an_unavailable_worker_says_that_it_can_lose_data():
     (override,) = (each for each in remedies(make_poll(w="old+degraded old old")) if " gate open " in each.command)
     assert override.loss is Risk.DATA
     assert "can lose its data" in override.text
+
+
+def test_etcd_of_kubeadm_is_checked_without_talosctl():
+    poll = make_poll(cp="old+degraded new new", cp_pool={"provider": "kubeadm"})
+    checks = manual_delete(poll, poll.snapshot.machines[0], "if").first
+    assert [check.command for check in checks] == ["", ""]
+
+
+def test_repair_run_and_retry_each_stop_the_active_run_once():
+    memory = {"last_copies": frozenset({"w-1"})}
+    poll = make_poll(w="old+broken old old", records=[record("w", "w-1")], checks=encode([CHECK]), memory=memory)
+    runs = [remedy for remedy in remedies(poll, active=True) if remedy.ends_with_a_run]
+    assert [run.first.count(stop_active_run(poll)) for run in runs] == [1, 1]
+
+
+def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
+    poll = make_poll(w="old+off+marked old+off old", repair=True)
+    attempt = Attempt(pool_of(poll, "w"), (machine_of(poll, "w-1"),), marks=True)
+    assert offer(poll, attempt).steps[0].text.startswith("if the data of w-1 exists elsewhere")
+
+
+@pytest.mark.parametrize(
+    ("facts", "status"),
+    [({"missing": "it is gone"}, "gets no permit"), ({"cp_pool": {"ungated": "no hook"}}, "goes next")],
+)
+def test_machine_goes_next_with_an_ungated_provider_but_not_without_a_rollout_permit(facts, status):
+    assert f"cp-1 {status}: " in summary(make_poll(cp="old old old", **facts))

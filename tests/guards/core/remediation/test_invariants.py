@@ -228,3 +228,9 @@ def test_remediating_a_control_plane_machine_requires_two_other_etcd_members_to_
     machines = tuple(m for m in facts.snapshot.machines if m.name != "cp-3")
     pools = tuple(replace(pool, replicas=2) if pool.scope is CP else pool for pool in facts.snapshot.pools)
     assert broken(replace(facts, snapshot=replace(facts.snapshot, machines=machines, pools=pools))) == {"etcd-quorum"}
+
+
+@pytest.mark.parametrize("pod_node", ["node-w-1.example.com", "rack1-node3"])
+def test_own_node_is_recognised_under_another_spelling(pod_node: str) -> None:
+    facts = stuck(WORKERS, Action.REBOOT, nodeName=pod_node).with_machine(0, hostnames=("Rack1_Node3",))
+    assert broken(facts) == {"own-node"}
