@@ -430,7 +430,7 @@ class Snapshot(Facts):
     whole: bool = False
     """True if this poll fetched every resource kind from the API server, and used no cached objects."""
     after_failure: bool = False
-    """Whether the previous poll failed."""
+    """Whether the previous poll failed, or a Node's readiness changed while the preconditions were evaluated."""
     restored: str = ""
     """The evidence that the management cluster was restored from a backup during the run. Empty if there is none."""
     gate: Gate | None = None

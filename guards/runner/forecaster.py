@@ -6,6 +6,7 @@ from guards.core.poll import Poll
 from guards.core.rollout.messages.forecast import fills_the_workflow, past_the_deadline
 from guards.core.rollout.messages.notifications import forecast_message
 from guards.core.rollout.rules.waiting import active_time
+from guards.core.verdict import Finding
 from guards.output.journal import Journal
 from guards.runner.notifier import Notifier
 from guards.runner.session import Session
@@ -17,19 +18,27 @@ class Forecaster:
     session: Session
     notifier: Notifier | None
     _logged: set[str] = field(default_factory=set)
+    _findings: list[Finding] = field(default_factory=list)
 
     def announce(self, poll: Poll) -> Poll:
         """Announce each limit once. Call it before the gatekeeper, which may grant a permit at the first poll."""
         deadline = poll.parameters.deadline or self.session.argo_deadline
-        findings = [
+        self._findings = [
             *past_the_deadline(poll, deadline, active_time(poll)),
             *fills_the_workflow(poll, poll.memory.replaced),
         ]
-        for finding in findings:
-            if finding.key not in self._logged:
-                self._logged.add(finding.key)
-                self.journal.line(poll.now, finding)
-                self.session.renew_and_store(poll)  # the delivery must not be noted under the previous run's name
+        unannounced = [finding for finding in self._findings if finding.key not in self._logged]
+        for finding in unannounced:
+            self._logged.add(finding.key)
+            self.journal.line(poll.now, finding)
+            self.session.renew_and_store(poll)  # the delivery must not be noted under the previous run's name
+        return self._send(poll, unannounced)
+
+    def repeat(self, poll: Poll) -> Poll:
+        """Retry or refresh the notifications. Call it after all others, which a failed delivery would hold back."""
+        return self._send(poll, self._findings)
+
+    def _send(self, poll: Poll, findings: list[Finding]) -> Poll:
         if self.notifier is None:
             return poll
         return self.notifier.tell(poll, [forecast_message(poll, finding) for finding in findings])

@@ -134,7 +134,9 @@ class Poller:
         if took > LONGEST:
             return snapshot  # its age withholds any permit
         later = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
-        return prober.carried_over(snapshot, replace(later, after_failure=snapshot.after_failure))
+        # No rule sees the first lists, and a successor that was Ready in or after them may hold data.
+        has_gap = snapshot.after_failure or _node_transitions(later) != _node_transitions(snapshot)
+        return prober.carried_over(snapshot, replace(later, after_failure=has_gap))
 
     def _could_not(self, error: KubeError) -> None:
         now = self.clock.now()
@@ -144,6 +146,10 @@ class Poller:
         if now - self._unreachable_since >= OUTAGE_LIMIT:
             end = error.exit if self._errors == {error.exit} else Exit.UNREACHABLE
             raise OutageTooLong(f"no successful poll for {format_duration(OUTAGE_LIMIT)}: {error}", end) from error
+
+
+def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:
+    return {machine.uid: machine.node_ready_since for machine in snapshot.machines if machine.node}
 
 
 class OutageTooLong(KubeError):
@@ -205,7 +211,7 @@ def supervise(
                 announce_wait(poller.observer.cluster, poller.clock, poll, message)
                 announced.add(message.id)
         if notifier is not None:
-            poll = notifier.after_poll(poll, verdict)
+            poll = forecaster.repeat(notifier.after_poll(poll, verdict))
         rest(poller, session, poll, verdict.poll_within)
         also = gatekeeper.renewal.to_relist() if gatekeeper else frozenset()
         memory = poll.memory

@@ -13,7 +13,7 @@ from guards.kube.argo.event_output import end_of, output
 from guards.kube.argo.nodes import FAILED, STEPS, Step, nodes_by_id, nodes_of, oldest_first, queue_nodes, read_steps
 from guards.kube.argo.rounds import hook_runs, template_of
 from guards.kube.argo.unstarted import is_failed_hook, with_causes
-from guards.kube.errors import KubeError, NotFound
+from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import flag, seconds, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
@@ -232,8 +232,11 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
 
 def deadline_of(workflow: Object) -> timedelta:
     """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
-    inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
-    return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
+    try:
+        inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
+        return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
+    except Malformed:
+        return timedelta(0)  # it may exceed 32 bits, and only a forecast needs it
 
 
 def is_suspended(workflow: Object) -> bool:

@@ -89,3 +89,22 @@ def test_run_announces_a_full_workflow(monkeypatch):
     monkeypatch.setattr("guards.core.rollout.messages.forecast.ROOM", 6000)
     (forecast,) = forecasts_before_the_first_permit(Hooked("cp"))
     assert "about 2 of the 3 machines" in forecast.text
+
+
+@pytest.mark.thorough
+def test_receiver_that_rejects_the_forecast_still_gets_pages():
+    lab = Lab("w")
+    receive = lab.receiver.send
+    lab.receiver.send = lambda message: "HTTP 400" if message.event == "forecast" else receive(message)
+    lab.check(lambda: False)
+    lab.break_node("w-1")
+    lab.run(400, until=lambda: lab.urgent, deadline="1h")
+    assert [message.event for message in lab.urgent] == ["waiting"]
+
+
+@pytest.mark.thorough
+def test_deadline_beyond_any_duration_holds_no_machine():
+    lab = Lab("cp")
+    lab.workflow_spec = {"activeDeadlineSeconds": 9_999_999_999}
+    lab.run(100, until=lambda: lab.grants)
+    assert lab.grants

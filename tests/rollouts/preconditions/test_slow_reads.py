@@ -7,6 +7,7 @@ import pytest
 from guards.checks.session import WorkloadCluster
 from guards.shared.workload_access import LOCAL_VOLUMES
 from guards.simulator import faults
+from guards.simulator.timing import NEVER
 from tests.support.rollouts.lab import Lab
 from tests.support.storage.cloudnativepg import World, on
 
@@ -52,3 +53,17 @@ def test_revocation_does_not_wait_for_the_next_read(monkeypatch):
     lab.around_write = write
     run_slowly(lab, monkeypatch, 40, until=lambda: revoked_at)
     assert revoked_at[0] - failed_at[0] < 35
+
+
+@pytest.mark.parametrize(("becomes_ready", "permitted"), [(True, ["w-1"]), (False, ["w-1", "w-4"])])
+def test_successor_that_was_ready_only_during_a_read_is_not_empty(monkeypatch, becomes_ready, permitted):
+    lab = Lab("w")
+    lab.plan("w-4", boot=60, ready=60 if becomes_ready else NEVER)
+    lab.check_fails_after_a_removal()
+    lab.on_ready("w-4", faults.not_ready, lab, "w-4", delay=10)
+    run_slowly(lab, monkeypatch, 15, until=lambda: lab.seconds > 300)
+    lab.stop_run()
+    lab.revert("w")
+    lab.advance(3)
+    lab.rerun(60)
+    assert lab.permitted == permitted
