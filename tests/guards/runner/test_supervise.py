@@ -47,6 +47,7 @@ class Session:
     stored: list[datetime] = field(default_factory=list)
     step = Scope.WORKERS
     renew_every: timedelta = timedelta(seconds=60)
+    argo_deadline = timedelta(0)
 
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
