@@ -69,14 +69,15 @@ order:
   means: Something else must happen first. Usually the workers are waiting for the control plane, or for their new MachineSet.
   do: Wait. If it lasts, inspect the pool or machine that the message names.
 override:
-  means: Somebody has opened the gate, or the pool is exempt.
-  do: Run `capi-rollout gate close` as soon as you can. **An override ignores the budget and your health checks.**
+  means: Somebody has opened the gate, or the pool is exempt. `explain` also uses this tag to offer an override.
+  do: After an override, run `capi-rollout gate close` as soon as you can.
+    **An override ignores the budget and your health checks.**
 permit:
   means: A run has granted or revoked a permit.
   do: Act only if no run is active and `explain` prints `gate close`. That command removes a permit that was left behind.
 quorum:
   means: Removing this member could cost etcd its quorum. Another control-plane machine is missing, unavailable or already permitted, or
-    etcd is not reported as healthy.
+    etcd is not reported as healthy. A repair run fails with this tag if two members are down.
   do: Wait for the other member, or repair it. **Do not delete a healthy control-plane Machine, or override the gate for one.**
 recovery:
   means: A machine that may have the last copy of some data is back, but has not yet been available for five minutes.
@@ -121,20 +122,23 @@ unused-permit:
 
 # Preconditions
 disruption-budget:
-  means: A PodDisruptionBudget allows no eviction even when all its pods are healthy, so the drain would never end.
-  do: Add a replica, or correct the budget.
+  means: A PodDisruptionBudget allows no eviction even when all its pods are healthy, or two of them select the same pod.
+    The drain would never end.
+  do: Add a replica, or correct the budget. If Longhorn or CloudNativePG owns it, add a `storage` entry instead.
 downgrade:
   means: The control plane would return to a minor version that none of its machines runs. `verify` cannot see the machines, so it only
     warns of one minor version.
-  do: Restore the control plane's version in git, and revert only the workers.
+  do: Restore the control plane's version in git. You can still revert Talos workers, but kubeadm workers need the control plane's minor
+    version.
 host-contention:
   means: Another machine is waiting for a host, and could take the one that this removal frees.
   do: Add a host, or scale down the pool of the waiting machine.
 host-match:
   means: The freed host does not fit the new template and no other host is free, or Sidero's `serverRef` would skip its wipe.
   do: Correct the template or the host's labels. If the run cannot identify the host, check it yourself, and waive `host-match/MACHINE`.
+    For `serverRef`, [use a ServerClass](hosts.md#templates-with-serverref).
 host-power:
-  means: The provider cannot power-cycle the host that this removal frees.
+  means: The provider cannot power-cycle the host that this removal frees. With `hosts.rebootFreed`, the run cannot reach or identify it.
   do: Configure or repair its BMC. With Sidero, you can instead add a free host, or set `hosts.rebootFreed`, **which has all disks of a
     freed host erased**.
 kubelet-skew:
@@ -216,7 +220,7 @@ deleting:
   means: The Cluster is being deleted.
   do: If that is intended, remove it from `rollout.yaml`. **If not, save its data now, because a deletion cannot be undone.**
 fence:
-  means: Another run holds the cluster's Lease. That run is active, or its state cannot be read.
+  means: Another run holds the cluster's Lease. That run is active, or its state cannot be read. A run that loses the Lease fails.
   do: |-
     Wait for that run, or stop it. **Do not delete the Lease, which records the machines that may have a last copy.** If the run belongs to
     another installation and has ended, clear the holder:
@@ -254,9 +258,10 @@ parallel-deployments:
 paused:
   means: The Cluster, a pool, a MachineSet or a Machine is paused. An active run waits instead of failing.
   do: Run `capi-rollout release` if `brake` set the pause. Otherwise remove the annotation, or `paused` in the spec.
+    **Resume a Machine only once its Node is Ready. In watch mode, resume one pool at a time.**
 provider:
   means: The control plane does not match `controlPlaneProvider` or cannot be gated, or `maxRemediations` is set for a kubeadm cluster.
-  do: Correct the named key in `rollout.yaml`, and run `capi-rollout install`.
+  do: Correct the named key in `rollout.yaml` and run `capi-rollout install`, or upgrade the provider if the message says so.
     **Until then the gate may not hold the control plane**, so pause it if it is rolling.
 replicas:
   means: In watch mode, the `replicas` of a rolling pool changed during the run.
@@ -266,7 +271,7 @@ shared-budget:
   do: Change them in separate commits, or pass `--budget-scope scope`.
 strategy:
   means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only workers in enforce mode may use `OnDelete`.
-  do: Use `RollingUpdate` without a surge, or exempt the pool.
+  do: Use `RollingUpdate` without a surge. You can instead exempt the pool, **which then rolls out without any checks**.
 stuck-after:
   means: The run would time out before it remediates, because `stuckAfter` is not shorter than its timeout.
   do: Lower `--stuck-after`, or raise `--control-plane-timeout` and `--workers-timeout`.
@@ -336,10 +341,11 @@ R-budget:
   means: "`maxRemediations` is used up for 24 hours or for this spec. The run fails."
   do: Repair the machine, and submit a run.
 R-data:
-  means: The machine may have a last copy, another replacement is open, or a check fails.
+  means: The run does not delete the machine, because it may have a last copy, another replacement is open, or a check or a precondition
+    about volumes fails.
   do: Wait, or repair the machine or the check's cause. **Deleting the Machine can lose data.**
 R-deleting:
-  means: A peer or the Cluster is being deleted.
+  means: The machine, a peer or the Cluster is being deleted.
   do: Wait, or unblock that deletion.
 R-foreign:
   means: The machine, or a control-plane machine, belongs to no pool.
@@ -369,10 +375,10 @@ R-memory:
   means: The state of an earlier pod of this run was too large to save.
   do: Stop the run, and submit another.
 R-others:
-  means: A peer is missing, or is not known to be available.
-  do: Bring the peer back.
+  means: A peer is not known to be available, or the number of machines differs from `replicas`.
+  do: Bring the peer back, or wait until the pool has finished scaling.
 R-own-node:
-  means: The run's own pod is on the machine.
+  means: The run's own pod is on the machine, or does not know which Node it is on.
   do: Cordon the Node, and delete the pod.
 R-paused:
   means: An object is paused, so no new machine would be created.
@@ -387,7 +393,8 @@ R-sight:
   means: The connection or the clocks have not been stable for 60 s, or Talos reports the machine as healthy.
   do: See [G4](#g4), and check that Cluster API's controllers run.
 R-silence:
-  means: A peer does not respond on the Talos API, or the machine's own response is inconclusive.
+  means: A peer does not respond on the Talos API, or the machine has no address, or it is not yet proven to have been unreachable for
+    `stuckAfter`.
   do: Test it with `talosctl -n ADDRESS version`.
 R-stage:
   means: The machine booted less than `stuckAfter` ago, or it or a peer is installing, upgrading, resetting or in maintenance mode.
@@ -424,9 +431,9 @@ Q-silent:
   do: Repair that member first.
 Q-unmatched:
   means: The members and the machines do not match by name and peer URL.
-  do: Look for a member whose machine is gone.
+  do: Compare `talosctl etcd members` with the Machines. Look for a member whose machine is gone, or a shared hostname or address.
 Q-voters:
-  means: Fewer than two voting members would remain.
+  means: Without this machine, etcd would have no quorum, or it has fewer than two voting members already.
   do: Repair the machine. **Do not delete it.**
 
 # verify and plan
