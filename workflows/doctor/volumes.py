@@ -8,12 +8,11 @@ from guards.checks.outcome import Unusable
 from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
+from guards.probes.volumes import SECONDS
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.connect.volumes import Survey, policy_of, pools_of, survey
 from workflows.live.checks import AT_ONCE, secrets_in
 from workflows.site import Cluster, Site
-
-SECONDS = 30
 
 
 def surveys(client: Client, site: Site) -> dict[str, Survey | str]:
