@@ -40,6 +40,8 @@ NOT_SIMULATED = (
     "Preconditions, readinessGates and minReadySeconds are not simulated, so this log reports them as missing "
     "even if you have configured them."
 )
+MANY_MACHINES = 100
+"""Above this size a rehearsal is slow, because each poll of each replacement reads every machine."""
 STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
 
 
@@ -204,6 +206,12 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
             Exit.REFUSED,
             f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be "
             f"simulated. Next: capi-rollout plan --cluster {cluster.namespace}/{cluster.cluster}",
+        )
+    machines = sum(pool.replicas for pool in cluster.pools)
+    if machines > MANY_MACHINES:
+        say(
+            f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
+            "with a small pool, or lower the replicas in a snapshot from --save FILE."
         )
     if save is not None:
         try:

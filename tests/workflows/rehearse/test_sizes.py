@@ -39,3 +39,13 @@ def test_oversized_hook_file_is_refused(huge: Path) -> None:
 def test_deeply_nested_snapshot_is_refused(run: Run, folder: Path) -> None:
     (folder / "deep.yaml").write_text("[" * 100 + "]" * 100)
     assert "nested too deeply" in run("rehearse", "--snapshot", "deep.yaml").stderr
+
+
+def test_rehearsal_of_a_large_cluster_succeeds_and_says_how_to_make_it_quicker(run: Run, folder: Path) -> None:
+    workers = "[{name: big, replicas: 141}, {name: small, replicas: 1}]"
+    (folder / "prod.yaml").write_text(
+        f"{{cluster: prod, controlPlane: {{name: cp}}, workers: {workers}, enforce: true}}"
+    )
+    result = run("rehearse", "--snapshot", "prod.yaml", "--only", "small")
+    assert result.exit_code == 0
+    assert "With 145 machines" in result.stderr
