@@ -66,8 +66,10 @@ def named_by(tree: Tree, by: Object) -> Iterator[Object]:
     """Yield the objects that a GitOps object refers to by kind and name, such as a ConfigMap of variables."""
     for applier in tree.subjects[:1]:
         for reference in (node for node in _nodes(by.root.at("spec") or by.root) if node.text("kind")):
-            named = tree.around(applier, name_of).get(reference.text("name"), [])
-            yield from (item for _, item in named if item.kind == reference.text("kind"))
+            kind, name = reference.text("kind"), reference.text("name")
+            deployed = [item for _, item in tree.around(applier, name_of).get(name, []) if item.kind == kind]
+            # What applies `by` may be outside the tree, and apply its inputs too.
+            yield from deployed or (item for _, item in tree.named(name) if item.kind == kind)
 
 
 def _nodes(node: Node) -> Iterator[Node]:

@@ -146,6 +146,10 @@ class Tree:
         """
         return self._visible(by, applier.reached)
 
+    def named(self, name: str) -> list[Applied]:
+        """Return the objects with this name, whether or not the tree shows what deploys them."""
+        return self._visible(name_of, reached=False).get(name, [])
+
     def _visible(self, by: Callable[[Object], str], reached: bool) -> dict[str, list[Applied]]:
         if (by, reached) not in self._groups:
             visible = (each for each in self.applied if each[0].reached or not reached)

@@ -209,6 +209,8 @@ UNREAD |= {
     "chart named for a cluster": bump(shop().replace("chart: shop", "chart: openstack-cluster")),
     "chart with the values of a cluster": bump(shop(", values: {controlPlane: {size: 3}}")),
     "chart with such values in a map": bump(shop(FROM_MAP), b=MAP.replace("a: 1", "nodeGroups: []")),
+    "listed local chart of a release": edit(SHOP | {SETTINGS: "unrelated: [shop]", "shop/templates/b.yaml": "{{- if .Values.a }}\n" + HOST + "{{- end }}\n"}, "shop/values.yaml", "1", "2"),
+    "chart and values that are applied from outside": edit(TREE | {"by.yaml": flux("lab", "lab"), "apps/a.yaml": shop(FROM_MAP), "data/a.yaml": MAP.replace("a: 1", "workers: 1")}, "data/a.yaml", ": 1", ": 2"),
     "chart in the namespace of a pool": bump(shop(", targetNamespace: default")),
     "chart in the namespace of a provider": bump(shop(", targetNamespace: cabpt-system")),
     "chart in the namespace of an extension": edit(TREE | {"apps/a.yaml": shop(), "lab/a.yaml": EXTENSION}, "apps/a.yaml", "1.0.0", "2"),

@@ -61,8 +61,8 @@ def unrendered(tree: Tree, applier: Applier) -> str:
 
 
 def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[str]:
-    """Yield the path that stands for each unrendered part: a local chart or folder, or what names a remote one."""
-    if applier.by and applier.elsewhere:
+    """Yield the paths that stand for the unrendered parts: local folders, and what names a chart or a remote source."""
+    if applier.by and (applier.elsewhere or any(build.is_chart for build in applier.builds)):
         yield applier.by.path
     for build in applier.builds:
         if build.is_chart:  # without a manifest, one applier stands for all the charts that nothing refers to
