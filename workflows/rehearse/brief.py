@@ -67,8 +67,9 @@ def table(frame: Frame, width: int) -> Iterator[Styled]:
 
     If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
     """
-    names = successors = max(len(name) for slot in frame.slots for name in (slot.was, slot.now))
-    short = 2 * names + BESIDES > width
+    longest = max(len(name) for slot in frame.slots for name in (slot.was, slot.now))
+    names, successors = (max(longest, len(heading) - 1) for heading in HEADINGS[:2])  # each cell is one wider
+    short = names + successors + BESIDES > width
     if short:
         successors = len(HEADINGS[1])
     narrow = names + successors + BESIDES > width

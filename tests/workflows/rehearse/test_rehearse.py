@@ -16,6 +16,8 @@ from tests.support.cli.fixtures import Run
 from tests.support.cli.simulated import TEMPLATE, Cluster
 from workflows.cli import app
 from workflows.rehearse.blueprint import Blueprint
+from workflows.rehearse.brief import table
+from workflows.rehearse.slots import Frame, Slot
 
 SNAPSHOT = {
     "cluster": "prod",
@@ -37,6 +39,12 @@ def written(folder: Path, document: dict[str, Any]) -> Path:
     path = folder / "prod.yaml"
     path.write_text(yaml.safe_dump(document))
     return path
+
+
+def test_columns_line_up_with_short_names():
+    (heading, _), (row, _) = table(Frame(600, (Slot("workers", "w-1", "w-2", down_at=60, since=600),)), 100)
+    assert row.index("w-2") == heading.index("REPLACED BY")
+    assert row.index("0:01") == heading.index("DOWN AT")
 
 
 @pytest.mark.thorough
