@@ -75,6 +75,33 @@ def test_hooks_per_machine_override_a_larger_budget(site, hooks, down):
     assert simulate(site(hooks=hooks), "lab", budget, pools={"a": 1, "b": 1}).most_down == down
 
 
+def test_function_that_was_never_called_is_listed(site):
+    run = simulate(site(hooks={"afterMachine": [hook("a")]}), hooks={"a": fails}, changed=[])
+    assert "afterMachine hook a" in run.not_simulated
+
+
+def test_new_node_names_are_listed_for_hooks(site):
+    assert "reuse of Node names" in simulate(site(hooks={"afterMachine": [hook("a")]}), changed=[]).not_simulated
+
+
+@pytest.mark.parametrize("enforce", [False, True])
+def test_windows_are_left_out_only_in_watch_mode(site, enforce):
+    run = simulate(site(enforce=enforce, windows=["sat 22:00 6h"]), changed=[])
+    assert ("windows" in run.not_simulated) is not enforce
+
+
+def test_pool_can_be_added_to_those_of_the_config(site):
+    config = site({"workers": [{"name": "db", "soak": "30m"}]})
+    assert simulate(config, pools={"db": 1, "web": 1}, changed=["web"]).replaced == ("web-1",)
+    with pytest.raises(RunError, match="also list db"):
+        simulate(config, **ONE)
+
+
+def test_misspelled_control_plane_is_no_worker_pool(site):
+    with pytest.raises(RunError, match="did you mean control-plane"):
+        simulate(site(), pools={"controlplane": 1})
+
+
 def test_window_soak_and_approval_apply(site):
     keys = {"windows": ["sat 22:00 6h"], "soak": "10m", "approval": {"afterFirstMachine": True}}
     config = site(hooks={"beforeRollout": [hook("a")], "afterRollout": [hook("b")]}, **keys)

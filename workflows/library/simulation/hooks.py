@@ -52,7 +52,9 @@ class Hooks:
                 self._executed.add(key)
 
     def assumed(self) -> list[str]:
-        return [f"{phase} hook {name}" for phase, name in self.configured if not self._has_code((phase, name))]
+        """Return the hooks of which no code has run, because they have none or were never due."""
+        executed = {(call.phase, call.name) for call in self.calls if call.executed}
+        return [f"{phase} hook {name}" for phase, name in self.configured if (phase.value, name) not in executed]
 
     def call(self, phase: Phase, name: str, of_the_run: Mapping[str, str], now: datetime) -> Attempt:
         key = phase, name

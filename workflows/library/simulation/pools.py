@@ -1,6 +1,7 @@
 """The pools of a simulation: those of the config, completed by the test."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from difflib import get_close_matches
 
 from pydantic import ValidationError
 
@@ -21,8 +22,10 @@ def sized(site: Site, cluster: Cluster, wanted: Mapping[str, int]) -> tuple[Blue
     names_workers = bool(cluster.workers or cluster.worker_order)
     for name, size in wanted.items():
         key = CONTROL_PLANE if name == own_name and name not in workers else name
-        if names_workers:
-            require_known("pool", key, sizes)
+        if key not in sizes and _is_misspelled_control_plane(key):
+            require_known("pool", key, [CONTROL_PLANE, *workers])
+        if key not in sizes and names_workers:
+            _require_complete(key, wanted, workers)
         elif key not in sizes and f"{cluster.name}-workers" not in wanted:
             sizes.pop(f"{cluster.name}-workers", None)  # the test's pools take the place of the assumed one
         sizes[key] = size
@@ -32,6 +35,21 @@ def sized(site: Site, cluster: Cluster, wanted: Mapping[str, int]) -> tuple[Blue
     pools = tuple(_pool(name, size) for name, size in sizes.items() if size != 0)
     blueprint = blueprint.model_copy(update={"control_plane": control_plane, "workers": pools})
     return blueprint.with_values(defaults_of(site, cluster.namespace, cluster.name)), assumed
+
+
+def _is_misspelled_control_plane(name: str) -> bool:
+    return bool(get_close_matches(str(name).lower(), [CONTROL_PLANE], cutoff=0.85))
+
+
+def _require_complete(added: str, wanted: Collection[str], configured: Collection[str]) -> None:
+    """A config need not name every pool. But while the test omits one that it does name, a new name may be a typo."""
+    omitted = [name for name in configured if name not in wanted]
+    if not omitted:
+        return
+    try:
+        require_known("pool", added, [CONTROL_PLANE, *configured])
+    except RunError as error:
+        raise RunError(f"{error}. Next: to add it, also list {', '.join(omitted)} in pools") from error
 
 
 def _pool(name: str, size: int | None) -> Pool:

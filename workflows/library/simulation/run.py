@@ -61,7 +61,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         hooks: Functions to call in place of hooks or storage steps, by `NAME` or `PHASE/NAME`. One fails by raising.
         execute: The `@script` hooks that do their real work, as with `run_hook`.
         faults: What goes wrong.
-        pools: Sizes by pool name, or for `control-plane`. If the config names no worker pool, these define them.
+        pools: Sizes by pool name, or for `control-plane`. To add a worker pool, also list those of the config.
         changed: The pools that the upgrade changes. Default: all in the run's scope.
         approve_after: How long a person takes to approve. With None, nobody does.
         start: When the run starts, with a time zone. Default: Monday, 5 January 2026, 00:00 UTC.
@@ -137,6 +137,8 @@ def _left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]
         "notify": site.notify or cluster.notify,
         "customize": site.customize,
         "maxConcurrentClusters": site.max_concurrent_clusters,
+        "windows": parameters.windows and not parameters.enforce,
+        "reuse of Node names": parameters.hooks,
         "trials and durations of hooks": parameters.hooks,
         "repairs while the run is suspended": parameters.enforce and site.suspends,
         "heartbeats": parameters.enforce,
