@@ -78,7 +78,8 @@ def commit_play(
     given = settings.given
     pools = _rolling(blueprint, given.get("scope", ""), only)
     struck = [_struck(fault, blueprint, pools) for fault in faults]
-    sizes = ", ".join(f"{pool.name} ({pool.replicas}{', exempt' if pool.exempt else ''})" for pool in reversed(pools))
+    in_order = sorted(pools, key=lambda pool: pool is not blueprint.control_plane)
+    sizes = ", ".join(f"{pool.name} ({pool.replicas}{', exempt' if pool.exempt else ''})" for pool in in_order)
     wrong = "".join(f"; {each.fault.story} ({each.pool.name})" for each in struck)
     summary = f"a commit replaces {sizes}{wrong}{_other_parameters(blueprint, struck, given)}"
     if given.get("enforce") != "false":
