@@ -17,7 +17,11 @@ from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 pytestmark = pytest.mark.thorough
 
 LETS_GO = r"(?:--machine|--pool|delete machines.cluster.x-k8s.io) ([\w-]+)"
-WAYS = {"mark": r"machine {} \S+/delete-machine=", "revert": "revert .+ to .+ in git", "down": "take {} down"}
+WAYS = {
+    "mark": r"machines.cluster.x-k8s.io {} \S+/delete-machine=",
+    "revert": "revert .+ to .+ in git",
+    "down": "take {} down",
+}
 
 
 def after_a_good_commit(size, *, finished, version="v1.35.0", **guard):

@@ -4,6 +4,7 @@ tests/workflows/exporter/test_golden.py checks that they are up to date.
 """
 
 import json
+import re
 
 import typer
 
@@ -15,7 +16,7 @@ from workflows.terminal.manual import cli_reference
 
 def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
     root = typer.main.get_command(app)
-    sections = {part.partition("\n")[0]: part for part in cli_reference(root).split("\n## ")}
+    sections = {part.partition("\n")[0]: part for part in re.split(r"\n###? ", cli_reference(root, ""))}
     commands = dict(root.commands)  # type: ignore[attr-defined]
     commands |= {f"gate {name}": each for name, each in commands.pop("gate").commands.items()}
     for name, command in commands.items():
@@ -27,6 +28,7 @@ def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
 def test_config_reference_has_a_row_for_each_key() -> None:
     schema, page = json.loads(site.schema()), config_reference()
     keys = {key for part in (schema, *schema["$defs"].values()) for key in part.get("properties", {})}
-    keys |= set(schema["properties"]["parameters"]["propertyNames"]["enum"])
     assert [key for key in keys if f"\n| `{key}` |" not in page] == []
+    parameters = schema["properties"]["parameters"]["propertyNames"]["enum"]
+    assert [name for name in parameters if f"`{name}`" not in page.partition("\n## parameters\n")[2]] == []
     assert "| `clusters` | list of [object](#clusters) | required |" in page

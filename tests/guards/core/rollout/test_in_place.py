@@ -162,7 +162,8 @@ def test_timeout_message_says_what_a_stuck_in_place_update_is_waiting_for(hung: 
 
 def test_pausing_the_whole_cluster_is_suggested_only_during_an_in_place_update() -> None:
     def pauses_cluster(seen: Snapshot) -> bool:
-        return any("""cluster homelab --type merge -p '{"spec":{"paused":true}}'""" in c for c in pause_commands(seen))
+        pause = """clusters.cluster.x-k8s.io homelab --type merge -p '{"spec":{"paused":true}}'"""
+        return any(pause in command for command in pause_commands(seen))
 
     paused = (pool(CP), pool(WORKERS, paused=("MachineDeployment homelab-workers",)))
     assert pauses_cluster(workers(0, updating("w-1")))
