@@ -11,11 +11,11 @@ Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final step
 """
 ROOM = FULL - 160_000
 """What the templates and the other steps leave for the rounds."""
-_ROUND = 750
-_PHASES = {Phase.BEFORE_MACHINE: 300, Phase.AFTER_MACHINE: 550}
-_HOOK = 600
+_ROUND = 850
+_PHASES = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
+_HOOK = 700
 """For a hook that returns little. Each byte of a `beforeMachine` result is stored several times."""
-_STORAGE_STEP = 2_100
+_STORAGE_STEP = 2_200
 """For a record like that of Rook with four OSDs."""
 
 

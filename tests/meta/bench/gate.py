@@ -13,7 +13,6 @@ from statistics import median
 
 from tests.meta.bench.gate_load import admission, requests_per_minute
 from tests.meta.bench.labs import INSTANCE, connected, default_requeue_time, delays, labs, sync_period
-from tests.meta.bench.rounds import room
 from tests.meta.bench.table import Row, seconds
 from tests.system.cluster.gate.hooked import hooks
 from tests.system.cluster.gate.lab import CP, WEB, Lab
@@ -60,7 +59,6 @@ def rollouts(gated: dict[str, Lab], ungated: Lab) -> Iterator[Row]:
         first = next(grant for grant in seen.grants if grant.pool == WEB)
         yield Row("  control plane Ready to first worker's permit", f"{first.at - first.recovered_at:.0f} s")
         yield Row("  permit to removal", ", ".join(f"{each:.0f}" for each in delays(seen)) + " s")
-        yield room(what, runs[what].workflow())
     yield Row("load average over 5 and 15 minutes", "{1:.1f}, {2:.1f}".format(*os.getloadavg()))
 
 
