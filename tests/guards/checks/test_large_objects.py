@@ -66,15 +66,16 @@ def test_check_evaluates_every_object_exactly_once_whatever_its_size(server: Pag
     assert f"storage/v{server.unhealthy} " in failed.seen
 
 
-def test_small_objects_are_listed_with_the_maximum_page_size(server: Paginated) -> None:
-    server.sizes = [6 * KIB] * 120
-    assert (server.check().state, server.limits) == (State.PASSING, [50, 50, 50])
+def test_pages_of_small_objects_grow_to_the_maximum_size(server: Paginated) -> None:
+    server.sizes = [100] * 1300
+    assert server.check().state is State.PASSING
+    assert server.limits == [50, 100, 200, 400, 500, 500]
 
 
 def test_list_page_size_shrinks_for_a_large_object_and_grows_back_afterwards(server: Paginated) -> None:
     server.sizes = [3 * MIB, *[100] * 200]
     assert server.check().state is State.PASSING
-    assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 50, 50, 50]
+    assert server.limits == [50, 16, 5, 1, 1, 2, 4, 8, 16, 32, 64, 128]
 
 
 def test_list_response_above_the_page_size_limit_is_discarded_without_being_parsed(
