@@ -73,7 +73,7 @@ def test_a_mark_that_was_left_on_a_recovered_worker_is_removed_by_the_printed_st
     world.mark("a-1")
     world.fail("a-3", fault=faults.power_loss)
     commands = [each.command for each in commands_in(world.run().sentence) if "delete-machine" in each.command]
-    assert [each.split(" machine ")[1] for each in commands] == [
+    assert [each.split(" machines.cluster.x-k8s.io ")[1] for each in commands] == [
         "a-1 cluster.x-k8s.io/delete-machine-",
         "a-3 cluster.x-k8s.io/delete-machine=true",
     ]
