@@ -127,8 +127,9 @@ class Poller:
         began = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)
         took = self.clock.now() - began
-        if snapshot.probed.at == snapshot.taken_at:
-            prober.is_slow = took > SLOW
+        if snapshot.probed.at != snapshot.taken_at:
+            return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
+        prober.is_slow = took > SLOW
         if took <= SLOW:
             return snapshot
         if took > LONGEST:

@@ -5,6 +5,8 @@ from contextlib import nullcontext
 import pytest
 
 from guards.checks.session import WorkloadCluster
+from guards.probes.prober import Prober
+from guards.runner.loop import Poller
 from guards.shared.workload_access import LOCAL_VOLUMES
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
@@ -67,3 +69,27 @@ def test_successor_that_was_ready_only_during_a_read_is_not_empty(monkeypatch, b
     lab.advance(3)
     lab.rerun(60)
     assert lab.permitted == permitted
+
+
+def test_stalled_pod_does_not_take_cached_results_for_new_ones(monkeypatch):
+    lab, cached, polled = Lab("w"), [], []
+    with_results, poll = Prober.with_results, Poller.poll
+
+    def stalling(prober, snapshot, **options):
+        snapshot = with_results(prober, snapshot, **options)
+        if snapshot.probed.at != snapshot.taken_at:
+            cached.append(snapshot)
+            lab.advance(5)
+        return snapshot
+
+    def recording(poller, **options):
+        snapshot = poll(poller, **options)
+        if cached:
+            polled.append(snapshot)
+        return snapshot
+
+    monkeypatch.setattr(Prober, "with_results", stalling)
+    monkeypatch.setattr(Poller, "poll", recording)
+    lab.stall("w")
+    run_slowly(lab, monkeypatch, 0, until=lambda: polled)
+    assert polled[0].probed.at == cached[0].probed.at
