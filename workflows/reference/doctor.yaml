@@ -1,35 +1,115 @@
-# What to do if a check of `doctor` fails. Its requirement comes from workflows/doctor/catalogue.py.
-accounts: Install again.
-admission-gate: Install again. **Until this passes, a change may replace machines without permits.**
-argo-defaults: Change the named setting in the controller's ConfigMap.
-argo-events: Install or upgrade Argo Events, or turn the trigger off.
-argo-instance: Install again.
-argo-workflows: Upgrade Argo Workflows, or correct those two keys.
-cluster-api: Upgrade Cluster API.
-clusters: Correct the cluster's entry.
-connection: Run `capi-rollout connect`.
-context: Pass `--context`, or use a single kubeconfig.
-credentials: Store a valid talosconfig in the Secret that `remediation.talosSecret` names.
-exempt: Correct or remove the name.
-gate-leftovers: Delete the binding. **Any change that it holds then rolls out at once.**
-gate-overrides: Run `capi-rollout gate close`.
-gate-provider: Use a supported release, or correct `controlPlaneServiceAccount`.
-gates: Enable InPlaceUpdates and RuntimeSDK in Cluster API, or turn the former off in the provider. **An in-place update may reboot a
-  storage Node without a drain.**
-health-checks: Repair what the check reports.
-health-override: See [health-override](#health-override).
-hooks: Create the named Secret or volume.
-pull-secrets: Create the Secret in `argo.namespace` with `kubectl create secret docker-registry`, or correct its name in `podTemplate.imagePullSecrets`.
-image: Run `capi-rollout drill`. If its pod cannot start, check `image` and the pull Secrets.
-last-event: Read the Sensor's log, and submit the missing run.
-namespaces: Create the namespace, or correct its name.
-notify: Add the key `url` to the Secret.
-pod-security: Give the executor a security context, or set `restricted` on the EventBus.
-protect: Install again, set `clusterApiUser`, or keep the named controller off the pool.
-runs: Run `capi-rollout explain`.
-self-managed: Let those pods run on another Node.
-sync-period: Install again, or set the flag where you manage the controllers.
-talos-providers: Correct `controlPlaneProvider`, or the tag of `preconditions.talosctl`.
-template: Install again, or correct the named hook.
-trigger: Read the log of the pod that is not ready.
-volumes: See [unguarded-volume](#unguarded-volume).
+# The entry of each check in workflows/doctor/catalogue.py: what a pass means, and what to do if it fails.
+accounts:
+  means: The orchestrator's ServiceAccounts exist, and have the permissions that `export` gives them.
+  do: Install again.
+admission-gate:
+  means: In enforce mode, the gate is installed, and rejects a test request. It needs Kubernetes 1.30 or newer on the management cluster.
+  do: Run the printed command, or install again. **Until this passes, a change may replace machines without permits.**
+argo-defaults:
+  means: No [setting of Argo's workflow controller](argo-settings.md) changes the result of a run, or deletes its records early.
+  do: Change the named setting in the controller's ConfigMap.
+argo-events:
+  means: Argo Events, which starts a run when a control plane changes, is ready and has a [supported version](install.md#requirements).
+  do: Install or upgrade it. Or set `events.enabled` to `false`, and submit runs yourself.
+argo-instance:
+  means: The installed WorkflowTemplate, Sensor and CronWorkflow have the instance ID from `argo.instanceID`. Argo ignores objects with
+    another ID.
+  do: Install again.
+argo-workflows:
+  means: Argo Workflows has a [supported version](install.md#requirements), and its controller runs the Workflows of `argo.namespace` and
+    `argo.instanceID`. A minor release that is newer than the tested ones gets a warning.
+  do: Correct those two keys. If Argo is too old, [upgrade it](migrating.md#upgrade-the-controllers).
+cluster-api:
+  means: Cluster API's core controller is ready, and has a [supported version](install.md#requirements).
+  do: Check its pod, or [upgrade it](migrating.md#upgrade-the-controllers). **A restarted controller can continue a stalled rollout.**
+clusters:
+  means: Each Cluster in `rollout.yaml` exists, and has the kind of control plane that `controlPlaneProvider` names.
+  do: Check that your context is the management cluster, and correct the cluster's entry.
+connection:
+  means: In enforce mode, runs have [access to each workload cluster](install.md#access-to-the-workload-cluster), with the permissions that
+    your settings need.
+  do: Run `capi-rollout connect`.
+context:
+  means: "`kubectl` and the other programs that read your kubeconfig files select the same context."
+  do: Pass `--context`, or use a single kubeconfig.
+credentials:
+  means: With remediation or `hosts.rebootFreed`, each cluster has a [Talos credential](hosts.md#the-credential) with the role
+    `os:operator`.
+  do: Store a valid talosconfig in the Secret that `remediation.talosSecret` names.
+exempt:
+  means: Each MachineDeployment that you list under `exempt` exists.
+  do: Correct or remove the name.
+gate-leftovers:
+  means: No cluster in watch mode still has a ValidatingAdmissionPolicyBinding from enforce mode. It would hold rollouts that no run
+    permits.
+  do: Delete the binding. **Any change that it holds then rolls out at once.**
+gate-overrides:
+  means: In enforce mode, no [override](stop-and-override.md#overrides) lets machines through the gate without a run.
+  do: Run `capi-rollout gate close`.
+gate-provider:
+  means: In enforce mode, the gate can hold the control plane. Depending on the [provider](providers.md), that needs a recent release, or
+    the expected ServiceAccount and etcd hook.
+  do: Correct `controlPlaneServiceAccount`. If the provider is too old, [upgrade it](migrating.md#upgrade-the-controllers). **Until then,
+    the control plane may roll out without permits.**
+gates:
+  means: If the control-plane provider has the feature gate `InPlaceUpdates` on, Cluster API has it and `RuntimeSDK` on too. Combining
+    in-place updates with `storage` gets a warning.
+  do: Turn both on in Cluster API, or turn `InPlaceUpdates` off in the provider. **An in-place update may reboot a storage Node without a
+    drain.**
+health-checks:
+  means: Each of your [health checks](checks.md) passes now.
+  do: Repair what the check reports.
+health-override:
+  means: If you use Argo CD, it does not wait for MachineDeployments to be healthy before it applies the control plane.
+  do: See [health-override](#health-override).
+hooks:
+  means: The Secrets that your hooks use exist, and their PersistentVolumeClaims are bound.
+  do: Create the named Secret or volume.
+image:
+  means: A pod has already run the orchestrator's image, which shows that the cluster can pull it.
+  do: Run `capi-rollout drill`. If its pod cannot start, check `image` and the pull Secrets.
+last-event:
+  means: The latest change of each control plane has started a run.
+  do: Read the Sensor's log, and submit the missing run.
+namespaces:
+  means: The namespaces that `rollout.yaml` names for the runs, the EventBus and the Clusters exist.
+  do: Create the namespace, or correct its name.
+notify:
+  means: If you have set `notify`, each of its Secrets contains the URL to send notifications to.
+  do: Add the key `url` to the Secret.
+pod-security:
+  means: If their namespace has the Pod Security level `restricted`, the containers that Argo adds to each pod (its executor) and the
+    exported EventBus meet that level.
+  do: Give the executor a security context, or set `restricted` on the EventBus.
+protect:
+  means: If you have set [`protect`](gitops.md#protect-pools), its policies are in effect, and still let Cluster API remove the pools of a
+    deleted Cluster. With `strict`, the Cluster is not marked as deletable, and no autoscaler or MachineHealthCheck acts on a pool whose
+    scale-downs need a permit.
+  do: Follow the message. **While the policies are not in effect, deleting a pool deletes all its machines.**
+pull-secrets:
+  means: Each Secret in `podTemplate.imagePullSecrets` exists, and contains a registry login.
+  do: Create the Secret in `argo.namespace` with `kubectl create secret docker-registry`, or correct its name.
+runs:
+  means: No stalled or suspended run keeps the next one from starting.
+  do: Run `capi-rollout explain`.
+self-managed:
+  means: If a cluster in enforce mode manages itself, Argo's controller and the run's pods still have a Node while one worker is replaced.
+  do: Add a worker, widen their `nodeSelector`, or let them tolerate the control plane's taint.
+sync-period:
+  means: In enforce mode, Cluster API's core and kubeadm controllers run with `--sync-period=1m`, so that they use a permit within about a
+    minute. `syncPeriod` states their period. This affects speed, and not safety.
+  do: Install again, or set the flag where you manage the controllers.
+talos-providers:
+  means: With Talos, the installed providers serve the API version that `controlPlaneProvider` needs. `preconditions.talosctl` is not newer
+    than the Talos release that the bootstrap provider is built on.
+  do: Correct `controlPlaneProvider`, or the tag of `preconditions.talosctl`.
+template:
+  means: The installed WorkflowTemplate and its ConfigMaps match your `rollout.yaml` and this release. Each template that a hook names in
+    `templateRef` exists, and uses none of the orchestrator's ServiceAccounts.
+  do: Install again, or correct the named hook.
+trigger:
+  means: The EventBus, EventSource and Sensor, which start runs automatically, are ready.
+  do: Read the log of the pod that is not ready.
+volumes:
+  means: For every bound volume in the workload cluster, `storage` or `volumes` says [what protects its data](storage.md).
+  do: See [unguarded-volume](#unguarded-volume).

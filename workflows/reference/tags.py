@@ -10,7 +10,6 @@ import yaml
 from guards.shared import rules
 from workflows.doctor.catalogue import CHECKS
 from workflows.plan import protection
-from workflows.site.manual import with_links
 from workflows.terminal.manual import anchor, table
 from workflows.verify import findings
 
@@ -30,9 +29,7 @@ def registered_tags() -> set[str]:
 
 def rule_reference() -> str:
     """Return the page. Raise ValueError if a tag has no entry, or an entry has no tag."""
-    texts = yaml.safe_load((HERE / "tags.yaml").read_text(encoding="utf-8"))
-    _require_entries(registered_tags(), texts, "tags.yaml")
-    entries = {tag: Entry(**fields) for tag, fields in texts.items()}
+    entries = _read_entries("tags.yaml", registered_tags())
     file_tags = registered_tags() - rules.RULES.keys()
     sections: dict[str, tuple[str, Iterable[str]]] = {
         "gate": ("Enforce mode", rules.GATE),
@@ -49,11 +46,13 @@ def rule_reference() -> str:
     )
 
 
-def _require_entries(tags: set[str], entries: Mapping[str, object], file: str) -> None:
+def _read_entries(file: str, tags: set[str]) -> dict[str, Entry]:
+    entries = yaml.safe_load((HERE / file).read_text(encoding="utf-8"))
     if missing := tags - entries.keys():
         raise ValueError(f"workflows/reference/{file} needs an entry for: {', '.join(sorted(missing))}")
     if unused := entries.keys() - tags:
         raise ValueError(f"workflows/reference/{file} explains what is not registered: {', '.join(sorted(unused))}")
+    return {tag: Entry(**fields) for tag, fields in entries.items()}
 
 
 def _link(title: str) -> str:
@@ -82,12 +81,10 @@ def _remediation_table(entries: Mapping[str, Entry]) -> str:
 
 
 def _doctor_table() -> str:
-    actions = yaml.safe_load((HERE / "doctor.yaml").read_text(encoding="utf-8"))
-    _require_entries({check.name for check in CHECKS}, actions, "doctor.yaml")
+    entries = _read_entries("doctor.yaml", {check.name for check in CHECKS})
     rows = []
     for check in CHECKS:
         has_heading = check.name in registered_tags()  # an anchor must be unique
         name = f"`{check.name}`" if has_heading else _anchored(check.name)
-        requirement = with_links(f"{check.expected[0].upper()}{check.expected[1:]}.")
-        rows.append((name, requirement, actions[check.name]))
+        rows.append((name, entries[check.name].means, entries[check.name].do))
     return table(("Check", "Requirement", "If it fails"), rows)

@@ -4,7 +4,7 @@
 # Enforce mode
 approval:
   means: The run is suspended until a person approves the new spec.
-  do: Run `capi-rollout approve`, or reject the change with `capi-rollout stop`.
+  do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`, and revert the commit.
 back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.
@@ -15,25 +15,32 @@ certificates:
   means: The certificates of a held control-plane machine expire on the given date. The run alerts you if the rollout may miss it.
   do: Let a run replace the control plane before then. You may need an earlier window or a shorter `soak`.
 check:
-  means: One of your health checks fails, or has not yet passed for `stableFor`.
-  do: Wait, or repair what the check reports.
-    **Do not override the gate while storage rebuilds, because the next machine may have the last copy.**
+  means: One of your [health checks](checks.md), or one that a `storage` entry adds, holds the next machine. It fails, has no current
+    result, or has not yet passed for `stableFor`. `plan` lists the checks under this tag, even if they pass.
+  do: Wait, or repair what the check reports. **Do not override the gate while storage rebuilds, because the next machine may have the last
+    copy.**
 cycle:
   means: Cluster API creates no worker until the control plane is upgraded, but the upgrade waits for a missing worker.
-  do: Revert the control plane's version, or [let Cluster API create the worker](design/decisions.md#workers-during-an-upgrade).
+  do: Revert the control plane's version, or [let Cluster API create the worker](design/decisions.md#workers-during-an-upgrade). **If the
+    message offers an override, that skips your checks and hooks.**
 deadlock:
-  means: The rollout is held, and nothing is in progress that could change that. The run alerts you within two minutes.
-  do: Take the first remedy in the message that applies. **The later ones can lose data or quorum.**
+  means: The rollout is held, and nothing is in progress that could change that, so waiting does not help.
+  do: Run `capi-rollout explain`, which lists the remedies with the safest first. **Even the first one may wipe a machine, so check what it
+    says about data and quorum before you run it.**
 delete-machine:
-  means: Cluster API could remove another machine than the one that has to go first.
-  do: Run the printed commands, which set or remove the `cluster.x-k8s.io/delete-machine` annotation.
+  means: A certain machine has to go first, usually one that is down, but Cluster API could pick a different one.
+  do: Run the printed commands, which set or remove the `cluster.x-k8s.io/delete-machine` annotation. **The annotated machine is the next to
+    be wiped, so bring it back instead if it may have a last copy.**
 downtime:
-  means: A machine's timestamps say that it is broken, but runs have not yet seen it down for long enough to rule out a clock error.
-  do: Wait for up to five minutes.
+  means: A machine's timestamps say that it has been down long enough to count as broken. A clock may have jumped, so the run watches it for
+    up to five minutes.
+  do: Wait. **The run may then wipe the machine.** If you have switched it off on purpose, [mark it for
+    maintenance](stop-and-override.md#take-a-host-out-for-maintenance).
 freed-host:
-  means: A replaced machine has freed a host without a BMC, which must reboot before it can be reused.
-  do: If the run cannot reboot the host, follow the message.
-    **The reboot lets Sidero erase all its disks, so make sure that their data exists elsewhere.**
+  means: A removed machine has freed a [host without a BMC](hosts.md), which Sidero wipes only after a reboot. The run has rebooted the
+    host, or needs your help with the reboot or the wipe.
+  do: Follow the message if it asks you to act. **A reboot lets Sidero erase all disks of the host, so make sure that their data exists
+    elsewhere.** Do not reset a host while it is being wiped.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
   do: Follow the message, or run `capi-rollout doctor`.
@@ -43,9 +50,10 @@ heartbeat:
   do: A few seconds are normal. After that, check the Node. If the Leases cannot be read, restore the workload cluster's API, or repeat
     `capi-rollout connect`.
 hook:
-  means: A hook is still running, or has failed.
-  do: After a failure, read its log with `capi-rollout explain`, fix the cause, and submit a run, which repeats the hook.
-    **Skipping a storage hook can lose data.**
+  means: A [hook](hooks.md) or a storage step is still running, has failed, or cannot start. The run also asks for help if it keeps
+    repeating the hooks of a machine that is then held again.
+  do: Wait for a running hook. After a [failure](troubleshooting.md#a-failed-hook), read its log with `capi-rollout explain`, fix the cause,
+    and submit a run. If an `afterRollout` hook has failed, do its work by hand. **Skipping a hook or a storage step can lose data.**
 invariant:
   means: An independent check found that a permit would break a safety rule. This is a bug, and the run exits with code 1.
   do: Report it with the output of `capi-rollout explain -o json`. Do not override the gate for that machine.
@@ -55,7 +63,8 @@ maintenance:
     **Wait until the Node is Ready, or the machine may be wiped as a broken one.**
 manual-delete:
   means: The provider cannot remove a failed control-plane machine by itself.
-  do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy.**
+  do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy, have one
+    leader, and are a majority. No check or hook protects the data on its disks.**
 new-run:
   means: This run may not permit the next removal, for example because a pool's template has changed. It exits with code 3.
   do: Run the printed `submit` command, unless another run is already queued.
@@ -73,30 +82,36 @@ override:
   do: After an override, run `capi-rollout gate close` as soon as you can.
     **An override ignores the budget and your health checks.**
 permit:
-  means: A run has granted or revoked a permit.
-  do: Act only if no run is active and `explain` prints `gate close`. That command removes a permit that was left behind.
+  means: A run has granted or revoked a permit, or has ended and left one behind.
+  do: If no run is active and a permit is left, revoke it with `capi-rollout gate close`. **Until then, Cluster API may remove that machine
+    without any check.**
 quorum:
-  means: Removing this member could cost etcd its quorum. Another control-plane machine is missing, unavailable or already permitted, or
-    etcd is not reported as healthy. A repair run fails with this tag if two members are down.
-  do: Wait for the other member, or repair it. **Do not delete a healthy control-plane Machine, or override the gate for one.**
+  means: Removing this control-plane machine could cost etcd its quorum. Usually another one is missing, unavailable or already permitted,
+    or etcd is not reported as healthy. `status`, `explain` and repair runs also use this tag when too many members are down already.
+  do: Wait for the machine that the message names, or bring it back. **Do not delete a healthy control-plane Machine, or override the gate
+    for one. If quorum is lost, do not delete, reset or reinstall the failed ones either, because their disks hold etcd's data.**
 recovery:
   means: A machine that may have the last copy of some data is back, but has not yet been available for five minutes.
   do: Wait. If the five minutes keep restarting, look for a flapping condition, a pause, or an unstable connection to the workload cluster.
 repair:
-  means: A machine that may have a last copy needs your consent to go. A repair run also uses this tag when it finishes or cannot continue.
-  do: Bring the machine back if you can. Otherwise pass it with `--machine` to a [repair run](repair.md).
-    **That wipes it, so make sure that its data exists elsewhere.**
+  means: A machine is down and may have the last copy of some data, so no run removes it unless you name it. A [repair run](repair.md) also
+    uses this tag when it finishes or cannot continue, for example because another machine has failed.
+  do: Bring the machine back if you can. Otherwise run `capi-rollout explain`, which prints the repair run that applies. **A machine that
+    you name with `--machine` is wiped, so make sure that its data exists elsewhere.**
 repair-after:
   means: A machine has been down for less than `repairAfter`, so it may only be rebooting.
   do: Wait, or bring the machine back.
 replacement:
-  means: A replacement has opened, has closed, or holds the next machine. It is open until the new machine is available, and its hooks,
-    soak time and checks have passed.
-  do: Wait. **Closing it with `gate skip` can let the next machine go before the data is rebuilt.**
+  means: The run reports on the replacement of one machine. A replacement is *open* from the removal of the old machine until the new one is
+    available, and its hooks, soak time and checks have passed. Meanwhile it can hold the next machine.
+  do: Wait if a run is active. Otherwise submit one, unless the message says that none is needed. **Closing a replacement with `gate skip`
+    can let the next machine go before the data is rebuilt.**
 retry:
-  means: You passed a faulty new machine with `--machine`. It goes first, once all other machines are available. The run exits with code 3
-    if no commit has outdated that machine, or Cluster API would not replace it next.
-  do: If the run fails, follow `capi-rollout explain`. **A retry wipes that machine even though checks fail.**
+  means: A *retry* [replaces a faulty new machine again](troubleshooting.md#a-successor-is-ready-but-does-not-work). You ask for one with
+    `--machine`, and it starts once all other machines are available. The run exits with code 3 if no commit has outdated that machine, or
+    Cluster API would not replace it next.
+  do: If the run fails, or a revert is reported as unfinished, follow `capi-rollout explain`. **A retry wipes that machine even though
+    checks fail.**
 scale-down:
   means: Cluster API would remove more machines in one step than may be replaced at a time. The run exits with code 3.
   do: Set `replicas` back to the number of machines, submit a run, and scale down afterwards.
@@ -108,10 +123,13 @@ soak:
   do: Wait.
 suspended:
   means: Somebody has suspended the Workflow in Argo.
-  do: Continue with `argo resume`, or end the run with `capi-rollout stop`.
+  do: Resume it with the command that `capi-rollout explain` prints, or end the run with `capi-rollout stop`. **Argo's own *Resume* also
+    grants a pending approval. In watch mode, a suspension does not stop the rollout.**
 unknown:
-  means: The state of a machine or pool is stale or unreadable, or the workload cluster is unreachable.
-  do: If it lasts, check Cluster API's controllers and their connection to the workload cluster.
+  means: The state of a machine or pool is stale or unreadable, or the workload cluster is unreachable. `status` and `explain` also use this
+    tag for preconditions whose results they do not have.
+  do: If it lasts, check Cluster API's controllers and their connection to the workload cluster. To evaluate the preconditions, run
+    `capi-rollout plan`.
 unpermitted:
   means: A machine is being removed or updated in place without a permit.
   do: Find out who started that, such as a person or a MachineHealthCheck, and run `capi-rollout doctor`.
@@ -126,27 +144,29 @@ disruption-budget:
     The drain would never end.
   do: Add a replica, or correct the budget. If Longhorn or CloudNativePG owns it, add a `storage` entry instead.
 downgrade:
-  means: The control plane would return to a minor version that none of its machines runs. `verify` cannot see the machines, so it only
-    warns of one minor version.
+  means: The control plane would go back to a minor version that none of its machines runs. If it goes back by only one, `verify` just
+    warns, because the commit may revert an unfinished upgrade.
   do: Restore the control plane's version in git. You can still revert Talos workers, but kubeadm workers need the control plane's minor
     version.
 host-contention:
   means: Another machine is waiting for a host, and could take the one that this removal frees.
-  do: Add a host, or scale down the pool of the waiting machine.
+  do: Add a host, or scale down the pool of the waiting machine. **Before you scale down, give the waiting Machine the
+    `cluster.x-k8s.io/delete-machine` annotation, or a machine with data may go instead.**
 host-match:
   means: The freed host does not fit the new template and no other host is free, or Sidero's `serverRef` would skip its wipe.
   do: Correct the template or the host's labels. If the run cannot identify the host, check it yourself, and waive `host-match/MACHINE`.
     For `serverRef`, [use a ServerClass](hosts.md#templates-with-serverref).
 host-power:
-  means: The provider cannot power-cycle the host that this removal frees. With `hosts.rebootFreed`, the run cannot reach or identify it.
-  do: Configure or repair its BMC. With Sidero, you can instead add a free host, or set `hosts.rebootFreed`, **which has all disks of a
-    freed host erased**.
+  means: The provider cannot power-cycle the host that this removal frees. If `hosts.rebootFreed` is set, it means that the run cannot reach
+    or identify that host.
+  do: Configure or repair its BMC. With Sidero, you can instead add a free host, or have [a run or a person reboot it](hosts.md). **Sidero
+    then erases all its disks.**
 kubelet-skew:
   means: A worker would be more than three minor versions behind the control plane.
   do: Revert the control plane's version, and upgrade the workers first.
 last-copy:
-  means: The next machine may have the only copy of data in one of your `storage` systems.
-  do: Wait for the rebuild, or give the data another copy. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
+  means: The next machine may have the only copy of data in one of your `storage` systems, or that system would lose its quorum without it.
+  do: Wait for the rebuild, or add the copy that the message asks for. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
 local-volume:
   means: The next machine has a bound node-local volume that neither `storage` nor `volumes` covers.
   do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the
@@ -164,25 +184,28 @@ missing-template:
   means: A pool refers to an infrastructure or bootstrap template that does not exist.
   do: Apply the template, or correct the reference.
 removed-flag:
-  means: A Kubernetes component of the new version would not start with one of its
-    [flags or feature gates](design/decisions.md#removed-flags-and-feature-gates).
-  do: Remove the flag in git. If your own build keeps it, waive `removed-flag/COMPONENT/NAME`. **With kubeadm, a revert does not restore
-    the `kubeadm-config` ConfigMap.** Restore it before another control-plane machine joins.
+  means: A Kubernetes component of the new version would not start with one of its [flags, feature gates, admission plugins or node
+    labels](design/decisions.md#removed-flags-and-feature-gates).
+  do: Remove that setting in git, and submit a run. If your own build of Kubernetes accepts it, waive `removed-flag/COMPONENT/NAME`. **With
+    kubeadm, reverting the commit is not enough.** The provider has already written the new version and flags to the workload cluster's
+    `kubeadm-config` ConfigMap, so restore that before another control-plane machine joins.
 storage-setup:
   means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild.
   do: Change the setting that the message names. **If you waive `storage-setup/NAMESPACE/NAME`, lost copies may not be rebuilt.**
 talos-config:
-  means: Talos would reject the machine configuration or its Kubernetes version.
+  means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`
+    reports these problems as [talos-patch](#talos-patch) and [talos-version](#talos-version).
   do: Correct the [patch](configuration.md#talos-patches) or the version in git. To skip only the comparison of versions, waive
-    `talos-config/POOL/version`.
+    `talos-config/POOL/version`. **If you waive a real error, the old machine is wiped, and its successor does not start.**
 unguarded-volume:
   means: Neither `storage` nor `volumes` accounts for a bound volume, so the run waits before the first machine.
   do: Add one of the printed lines to `rollout.yaml`, stop the run, run `capi-rollout install`, and submit a new one.
     **Nothing protects a volume that you declare `external` or `disposable`.**
 version-skew:
-  means: A version is not of the form vX.Y.Z, or Cluster API would not create a worker of it under this control plane. As a warning, it
-    means that an image name or a kubeadm command mentions another version, or stands for [provider-version](#provider-version).
-  do: Correct the version in git.
+  means: A version is not of the form vX.Y.Z, or the workers' version does not fit the control plane's, so Cluster API would create no
+    worker. It is only a warning if an image name or a kubeadm command mentions another version.
+  do: Correct the version, the image or the command in git. If the message says that the kubeadm provider is too old, see
+    [provider-version](#provider-version).
 
 # Budget rules
 G1:
@@ -199,9 +222,10 @@ G3:
     `handoverGrace`, this becomes [G2](#g2).
   do: Wait. If your machines need longer, raise `--handover-grace`.
 G4:
-  means: Cluster API cannot reach the workload cluster, or is being upgraded itself. The run continues after 60 s of stable connectivity,
-    or exits with code 4 after 10 minutes.
-  do: Describe the Cluster to see the cause. Check the API server's load balancer, virtual IP and network.
+  means: Cluster API cannot reach the workload cluster, or is being upgraded itself. The run continues after 60 s of stable connectivity, or
+    exits with code 4 after 10 minutes.
+  do: Describe the Cluster to see the cause. Check the API server's load balancer, virtual IP and network. If etcd has lost its
+    [quorum](#quorum), bring a control-plane machine back. **Do not delete a Machine meanwhile, because its conditions may be stale.**
 G5:
   means: For 30 s, more replicas have been missing or unavailable than the budget allows. The run fails, unless G3 or G4 applies.
   do: Proceed as for [G2](#g2). If a machine is missing, describe its pool to see why none is created.
@@ -214,8 +238,10 @@ budget-left:
   means: Machines that are not being replaced are down, and use up the budget.
   do: Bring them back, or start a [repair run](repair.md).
 control-plane-size:
-  means: The control plane has fewer than three machines. A single one cannot be replaced without a spare.
-  do: Set three replicas in git. `--allow-two-control-planes` accepts two, but **etcd then cannot tolerate a failure**.
+  means: The control plane has fewer than three machines, or would have after the commit. A single one cannot be replaced without a spare.
+    `plan` also uses this tag if a commit deletes a control-plane Machine that belongs to no pool.
+  do: Set three replicas in git. `--allow-two-control-planes` accepts two, but **etcd then cannot tolerate a failure**. **Delete Machines
+    without a pool one per commit, and remove their etcd members yourself.**
 deleting:
   means: The Cluster is being deleted.
   do: If that is intended, remove it from `rollout.yaml`. **If not, save its data now, because a deletion cannot be undone.**
@@ -236,25 +262,29 @@ health-check:
     warns. Your own health checks have the tag [check](#check).
   do: Set its startup timeout to `0`, or to at least `stuckAfter`. Its other timeouts must outlast an in-place update.
 hold:
-  means: The Cluster has the annotation `capi-rollout/hold`. In enforce mode, an active run ends after the current machine.
+  means: The Cluster has the annotation `capi-rollout/hold`, so new runs are refused. In enforce mode, an active run ends after the current
+    machine. **In watch mode, the annotation does not stop Cluster API.**
   do: Remove the annotation once the reason in its value no longer applies.
 identity:
   means: An object that the run follows was deleted or recreated.
   do: Check that this was intended before you submit another run.
 last-run:
-  means: The last run for the same specs exceeded the budget, timed out, or failed after a remediation.
-  do: Check the machines, and pass `--acknowledge`.
+  means: The last run failed or was stopped. If it exceeded the budget, timed out, or failed after a remediation, new runs for the same
+    specs are refused until you acknowledge that.
+  do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
+    `--acknowledge`.
 max-surge:
   means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
-  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage.
+  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage. **Unless the gate holds the pool, a rollout that was
+    waiting for a spare then starts at once.**
 max-unavailable:
   means: A MachineDeployment's `maxUnavailable` does not come to exactly one machine.
   do: Set `maxUnavailable` to `1` in git.
 parallel-deployments:
   means: In watch mode, more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
     removes or renames a pool.
-  do: Change one pool per commit, or pause them and resume one at a time. **Pruning a pool deletes all its machines**, so first scale it
-    down, one machine at a time.
+  do: Change one pool per commit, or pause them and resume one at a time. **Pruning a pool deletes all its machines at once.** First scale
+    it down one machine at a time, and let your storage rebuild after each.
 paused:
   means: The Cluster, a pool, a MachineSet or a Machine is paused. An active run waits instead of failing.
   do: Run `capi-rollout release` if `brake` set the pause. Otherwise remove the annotation, or `paused` in the spec.
@@ -268,7 +298,8 @@ replicas:
   do: Wait until the pool has the new number of machines.
 shared-budget:
   means: In watch mode, the control plane and the workers are both outdated, but share one budget.
-  do: Change them in separate commits, or pass `--budget-scope scope`.
+  do: Change them in separate commits. Or pass `--budget-scope scope`, **which accepts that a control-plane machine and a worker are down
+    together**.
 strategy:
   means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only workers in enforce mode may use `OnDelete`.
   do: Use `RollingUpdate` without a surge. You can instead exempt the pool, **which then rolls out without any checks**.
@@ -295,16 +326,17 @@ etcd-hook:
   means: A drained control-plane machine waits for the provider to remove its etcd member.
   do: Wait. This takes seconds, or two minutes if the provider cannot reach etcd.
 in-place:
-  means: A machine is settling after an in-place update or was skipped by one, or the gate does not hold such updates.
-  do: Wait for a machine that is settling. For the other cases, see [Providers](providers.md).
+  means: A machine is settling after an in-place update, or is not updated because it has no Node. The tag also warns of updates that happen
+    without permits.
+  do: Wait for a machine that is settling. Otherwise follow the message, and see [In-place updates](providers.md#in-place-updates).
 newest-spec:
   means: The spec changed during the run, which now follows the newer one.
   do: You need not act.
 no-effect:
-  means: In a run, a machine, pool or waiver that you named matches nothing that the run can act on. In `plan`, an edit
-    [does less than it seems to](design/decisions.md#which-edits-replace-machines).
-  do: Correct or remove the name; `--machine` cannot replace a machine that is up to date. To bring an edit to existing machines, point
-    the pool at a template with a new name.
+  means: In a run, a machine, pool or waiver that you named matches nothing that the run can act on. In `plan`, an edit [does less than it
+    seems to](design/decisions.md#which-edits-replace-machines).
+  do: Correct or remove the name; `--machine` cannot replace a machine that is up to date. To apply an edit to the whole pool, point it at a
+    template with a new name, **which replaces its machines**.
 note:
   means: The run warns of something in the objects that it reads.
   do: Check the object that the message names.
@@ -318,17 +350,18 @@ run-limit:
   means: One run will probably not finish the rollout, because it outlasts `argo.deadline`, or its hooks fill the Workflow.
   do: Raise `argo.deadline` or merge hooks before a run starts. Otherwise, submit another run when this one has failed.
 stuck-deletion:
-  means: A Machine has been in deletion for `stuckAfter`, or for the timeout if that is shorter.
-  do: Follow the printed remedies from the top.
-    **Storage may block a drain to protect a last copy. Never remove the Machine's finalizer or an etcd hook.**
+  means: A Machine's deletion has lasted for `stuckAfter`, or for the run's timeout if that is shorter. The message says what it waits for,
+    such as the drain, a volume, a hook or the host.
+  do: "[Remove that obstacle](troubleshooting.md#a-deletion-that-does-not-end). **Storage may block a drain to protect a last copy, so skip
+    a stage only if the machine's data exists elsewhere. Never remove the Machine's finalizer or an etcd hook.**"
 unserved-hook:
   means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.
-  do: Check that the provider runs, and that nothing is paused. It serves one deletion at a time, and none while a deleting Machine lacks
-    the hook.
+  do: Check that the provider runs, and that nothing is paused. If the message names another Machine, that one's deletion must end first.
+    **Do not remove the hook's annotation, or the machine is wiped while it is still an etcd member.**
 update-failed:
   means: An in-place update has failed, and Cluster API keeps retrying it.
-  do: Fix the error in the core controller's log. If the spec is wrong, correct it and delete the Machine.
-    **First check etcd's quorum, and that the machine's data exists elsewhere.**
+  do: Read the error in the log of Cluster API's core controller, and fix its cause. If the spec is wrong, correct it and delete the
+    Machine. **First check that its data exists elsewhere and, in a control plane, that all other etcd members are healthy and a majority.**
 window:
   means: No maintenance window is open, or too little of it is left. In watch mode, the rollout goes on regardless.
   do: Wait for the next window. Lengthen it if your hooks or the controller's back-off would use it up.
@@ -438,8 +471,8 @@ Q-voters:
 
 # verify and plan
 build:
-  means: A kustomization does not build, or an applied path does not exist.
-  do: Correct the named file or path.
+  means: A kustomization, a Helm chart or a Flux substitution fails, or needs a path that is missing or ignored by git.
+  do: Correct the named file, path or variable.
 cluster-name:
   means: "`rollout.yaml` names a Cluster that is not in the repository, while another Cluster has no entry."
   do: Correct the name, and export again. **A cluster without an entry is not gated.**
@@ -448,10 +481,11 @@ health-override:
   do: Add the [health override](gitops.md) to `argocd-cm`. With Flux, remove the named `wait` or health check.
 immutable:
   means: The commit edits a template or a field that cannot be changed.
-  do: Restore the field, or give the template a new name and refer to that.
+  do: Restore the field. To change a template, give it a new name and refer to that, **which replaces the pool's machines. Never rename or
+    recreate a pool or a Cluster instead, because that deletes all its machines.**
 lock:
-  means: The WorkflowTemplate lacks the mutex that keeps two runs off one cluster.
-  do: Run `capi-rollout export`.
+  means: The WorkflowTemplate's mutex is missing or wrong, so two runs could start for one cluster at the same time.
+  do: Run `capi-rollout export`, and commit the result.
 malformed:
   means: A field has an invalid type or value, or a field, kind or API group is misspelt.
   do: Correct the named line.
@@ -460,7 +494,8 @@ md-upsert:
   do: Run `capi-rollout export`, and submit runs for workers yourself.
 namespace:
   means: A build forces objects into another namespace, which breaks their permissions and references.
-  do: Set `metadata.namespace` on each object instead.
+  do: Remove the build's namespace setting, and set `metadata.namespace` on each object. **Keep an existing Cluster and its pools in the
+    namespace where they run, or pruning deletes them.**
 not-yaml:
   means: A file is not valid YAML, or repeats a key.
   do: Correct the named line.
@@ -468,15 +503,18 @@ plaintext-secret:
   means: A Secret is in the repository unencrypted.
   do: Encrypt it with SOPS. If it was pushed, replace the credential.
 protect:
-  means: The setting `protect` will reject the commit's deletion or scale-down, or hold the scale-down until you submit a run.
-    `doctor` has a [check](#checks-of-doctor) of the same name.
-  do: Scale down one machine at a time, and delete a pool only once it is empty. **Removing several machines at once can lose data.**
+  means: The setting [`protect`](gitops.md#protect-pools) will reject the commit's deletion or scale-down, or hold the scale-down until you
+    submit a run. `doctor` has a [check](#checks-of-doctor) of the same name.
+  do: Scale down one machine at a time, and let your storage rebuild after each. Delete a pool only once it is empty. **The printed command
+    that allows a rejected change lets all those machines go at once, which can lose data.**
 provider-version:
   means: The kubeadm provider is too old for the new Kubernetes version. It omits a ClusterRoleBinding, and the rollout gets stuck.
   do: First upgrade the provider to at least 1.11.11, 1.12.8 or 1.13.2.
 reference:
-  means: An object refers to a template, Cluster, control plane or host that is not in the repository.
-  do: Add it, or correct the name.
+  means: An object refers to another that the repository does not contain or does not apply. The tag also warns of a Sidero template with
+    `serverRef`, and of a Metal3 template with `nodeReuse` that is removed too early.
+  do: Add the object, or correct the name. If you manage it elsewhere, check that it exists. Replace `serverRef` with [a
+    ServerClass](hosts.md#templates-with-serverref). Keep a template with `nodeReuse` until its machines are replaced.
 safeguard:
   means: The commit removes a key such as `protect` or `storage` from `rollout.yaml`.
   do: Restore the key. If you mean to **give up that protection**, set it to `false` or `[]`.
@@ -484,24 +522,30 @@ secret-build:
   means: An encrypted Secret would not reach the cluster, or would arrive still encrypted.
   do: With Argo CD, list it in a ksops generator, and enable plugins. With Flux, list it in `resources`, and set `decryption`.
 talos-patch:
-  means: A Talos patch is invalid, or removes the machine configuration.
-  do: Correct the [patch](configuration.md#talos-patches).
+  means: A Talos patch is invalid, or removes the machine configuration. Or a control plane's configuration has an empty list, **with which
+    the provider would replace its machines endlessly**.
+  do: Correct the [patch](configuration.md#talos-patches), or leave out the empty list.
 talos-version:
-  means: The Kubernetes version, the installer and `talosVersion` do not fit together.
-  do: Choose versions from the support matrix of Talos.
+  means: "`talosVersion` is malformed, or the versions of Kubernetes, the installer and `talosVersion` do not fit together. The tag also
+    reports a patch that pins a Kubernetes component to another version, or names an installer although `imageFactory` is set."
+  do: Choose versions from the support matrix of Talos, or correct the image in the named patch.
 teardown:
-  means: The commit removes a host in use, a Namespace or CRD that has machines, or a cluster together with its protection.
-  do: Restore the object, or remove its machines in an earlier commit. **The gate cannot stop these deletions, and they can wipe several
-    hosts at once.**
+  means: The commit would destroy machines without a rollout. It removes or powers off a host, removes a Namespace or CRD that machines
+    need, or removes a cluster together with its protection. The tag also warns of new host labels that leave a pool too few hosts.
+  do: Undo that change, or remove the machines in an earlier commit. Moving an object to another Application or Kustomization counts as
+    removing it, so first [keep it from being pruned](gitops.md#keep-the-namespace-and-the-crds). **The gate cannot stop these changes, and
+    they can wipe several hosts at once.**
 twice:
   means: An object is defined or applied twice.
-  do: Keep one definition, and let one Application, Kustomization or HelmRelease apply it.
+  do: Keep one definition, and let one Application, Kustomization or HelmRelease apply it. **The one that stops applying it may prune it.
+    For a Cluster or a pool, turn that pruning off in an earlier commit.**
 unlisted:
   means: No kustomization lists the object, so it is never applied.
   do: Add its file to `resources`, or delete it.
 unread:
-  means: The command [cannot evaluate a source](design/decisions.md#limits-of-verify), such as a plugin or a remote chart.
-  do: Run the printed command, or review that source yourself. **It may replace machines.**
+  means: The command [cannot evaluate a source](design/decisions.md#limits-of-verify), such as a plugin, a remote chart or an unsupported
+    control plane. `plan` also uses this tag if `rollout.yaml` has changed, but the exported manifests have not.
+  do: Follow the message, or review that source yourself. **A change there may replace machines that the output does not list.**
 waves:
-  means: The objects would be applied in the wrong order.
+  means: The objects could be applied in the wrong order, or a sync wave is not a whole number.
   do: Use sync waves or `dependsOn` to apply the bootstrap template first, then the MachineDeployment, and then the control plane.
