@@ -4,6 +4,7 @@ import json
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 from uuid import NAMESPACE_OID, uuid5
 
 import pytest
@@ -317,6 +318,10 @@ def test_dead_node_is_recorded_and_discarded(nodes):
     assert list(world.discarded) == ["a", "b"]
 
 
+def test_node_that_was_deleted_before_the_record_and_registers_again_may_be_the_old_machine():
+    World(nodes={}).before(host=node("again"), other=node("new")).refuses("still runs", successor_node="other")
+
+
 def test_stale_evidence_is_read_again():
     world = World(delays=[FRESH + 1, 1]).before()
     world.after()
@@ -343,6 +348,15 @@ def test_missing_permission_ends_the_step_early_and_names_connect():
     assert world.seconds < 330
 
 
+def test_only_three_denials_in_a_row_end_the_step():
+    twice = [Forbidden("starting")] * 2
+    world = World(errors=[*twice, Refused("no manager"), *twice, Unreachable("timeout"), *twice])
+    world.entry = replace(WIPED, grace_seconds=0)
+    world.before().after()
+    assert list(world.discarded) == ["a", "b"]
+    World(errors=[Forbidden("denied")] * 3).before().refuses("denied")
+
+
 def test_end_of_a_run_releases_a_machine_that_was_prepared_but_did_not_go():
     world = World(KEPT).before()
     world.run(Phase.AFTER_ROLLOUT, machine="", node="")
@@ -360,6 +374,17 @@ def test_release_outlasts_an_outage(returns, outage_ends):
     world.await_return, world.release = lambda *_: world.sleep(returns), release
     world.after()
     assert not world.flagged
+
+
+@pytest.mark.parametrize("failing", ["", "prepare", "await_return"])
+def test_step_for_one_machine_releases_only_that_machine_and_outlasts_a_failed_request(failing):
+    world = World(KEPT)
+    world.release = Mock(side_effect=[Unreachable("timeout"), []])
+    if failing:
+        setattr(world, failing, Mock(side_effect=Refused("no quorum", final=True)))
+    with pytest.raises(Refused, match="no quorum") if failing else nullcontext():
+        world.before().after()
+    assert [attempt.args[1] for attempt in world.release.call_args_list] == [{"disks": ["a", "b"]}] * 2
 
 
 def test_failed_preparation_is_undone():
@@ -383,6 +408,7 @@ def test_system_is_prompted_once_if_the_capacity_stays_missing():
 
 def test_system_is_not_prompted_if_the_capacity_comes_by_itself():
     world = World().before()
+    world.capacity = lambda *_: [replace(FULL, found=2 * (world.seconds >= WIPED.grace_seconds + 60))]
     world.after()
     assert world.prompts == []
 
@@ -409,6 +435,24 @@ def test_disks_of_a_retried_successor_stay_while_its_node_still_runs():
     with pytest.raises(Refused, match="Node bad still runs"):
         world.after(successor="w-5", **{OTHERS: others})
     assert "c" not in world.discarded
+
+
+def test_system_knows_the_first_machines_lost_copies_before_a_retried_successor_is_wiped():
+    world, lost = World().before(), []
+    world.disks = ["c"]
+    world.prepare = lambda call, record: lost.extend(call.others) or []
+    world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHERS: json.dumps([world.prepared])})
+    assert lost == [{"disks": ["a", "b"]}]
+
+
+def test_each_machine_of_a_retry_is_discarded_under_its_own_name_with_the_others_copies_counted_as_lost():
+    world, calls = World().before(), []
+    others = retried(world)
+    world.nodes = {"host": node("new")}
+    world.discard = lambda call, record: calls.append(call) or []
+    world.after(successor="w-5", **{OTHERS: others})
+    assert [(call.values["machine"], call.values["node"]) for call in calls] == [("w-1", "host"), ("w-4", "bad")]
+    assert [call.others for call in calls] == [({"disks": ["c"]},), ({"disks": ["a", "b"]},)]
 
 
 def test_capacity_of_a_retried_successor_is_not_awaited():

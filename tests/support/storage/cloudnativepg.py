@@ -150,7 +150,8 @@ class Account:
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
         self._require("delete", kind, namespace)
-        if (item := self.world.objects.get((kind.plural, name))) is None:
+        item = self.world.objects.get((kind.plural, name))
+        if item is None or item["metadata"].get("namespace", "") != namespace:
             raise NotFound(name)
         if (item["metadata"]["uid"], item["metadata"]["resourceVersion"]) != (uid, resource_version):
             raise Conflict(name)

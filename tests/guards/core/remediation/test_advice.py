@@ -197,6 +197,14 @@ def test_exhausted_remediation_budget_ends_run_and_lists_last_three_actions() ->
     assert not exhausted, "what forbids it now may pass"
 
 
+def test_exhausted_remediation_budget_has_a_remedy() -> None:
+    spent = LeaseState(acts=(act(state=State.PROVEN, minutes=100, uid="uid-w-2"),))
+    answers = Round(NOON, {STUCK.uid: answer("node-w-1")}, {})
+    (finding,) = advise(make_poll(snapshot(STUCK), maxRemediations="1"), spent, WORKERS, answers).findings
+    assert finding.rule == "R-budget"
+    assert finding.remedies
+
+
 def test_run_ends_when_no_further_remediation_action_is_possible_for_a_stuck_machine() -> None:
     said, exhausted = advised(act(state=State.UNPROVEN, minutes=50), maxRemediations="5")
     assert exhausted

@@ -62,6 +62,14 @@ def test_deleting_a_control_plane_machine_requires_providers_etcd_hook_but_reboo
     assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools)), action) == violated
 
 
+def test_etcd_hook_is_required_only_of_the_machine_that_is_deleted() -> None:
+    facts = stuck(CP, Action.DELETE)
+    hooked = Deletion(facts.target.name, None, "", "", endless_drain=False)
+    deletions = (hooked, replace(hooked, machine="cp-2", unsafe="no hook"))
+    pools = tuple(replace(pool, deletions=deletions) for pool in facts.snapshot.pools)
+    assert broken(replace(facts, snapshot=replace(facts.snapshot, pools=pools)), Action.DELETE) == set()
+
+
 ABOUT_THE_MACHINE: dict[str, tuple[Callable[[Stuck], Stuck], str]] = {
     "one is not Ready": (lambda f: f.with_machine(1, ready=Ready.FALSE), "available-peers"),
     "one is stale": (lambda f: f.with_machine(1, stale=True), "available-peers"),

@@ -2,13 +2,17 @@
 replaces.
 """
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.model import Machine
 from guards.core.rollout.rules.counts import budgets, other_budget
 from guards.core.run_state import Milestone, Pin, Rank
+from guards.shared.strict import HeldPools
 from tests.support.core.builders import HEALTHY_WORKERS, NOON, WORKERS, deleting, pool, starting
-from tests.support.gate.builders import W_2, W_3, make_poll
+from tests.support.gate.builders import W_2, W_3, ago, hostless, make_poll
+from tests.support.gate.polls import with_gate
 
 
 @pytest.mark.parametrize(
@@ -16,6 +20,7 @@ from tests.support.gate.builders import W_2, W_3, make_poll
     [
         (HEALTHY_WORKERS, [], 2),
         ([*HEALTHY_WORKERS, starting("w-4")], ["w-4"], 1),
+        ([*HEALTHY_WORKERS, starting("w-4", ago(86_400))], ["w-4"], 1),
         ([deleting("w-1"), W_2, W_3, starting("w-4"), starting("w-5")], ["w-1", "w-4"], 1),
     ],
 )
@@ -41,6 +46,12 @@ def test_missing_machines_of_a_pool_being_deleted_are_attributed_to_scaling_not_
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY, NOON) for m in machines}
     poll = make_poll(*machines, pools=(pool(WORKERS, deleting=deleted),), memory={"milestones": milestones})
     assert budgets(poll)[-1].uncreated == uncreated
+
+
+def test_successor_without_a_host_uses_the_budget_of_a_strictly_protected_pool_that_has_no_surplus() -> None:
+    poll = make_poll(W_2, W_3, hostless("w-4"))
+    poll = with_gate(poll, replace(poll.snapshot.gate, held_pools=HeldPools.parse("*")))
+    assert budgets(poll)[-1].unexplained_slots == 1
 
 
 def test_control_plane_run_counts_missing_workers_against_the_workers_budget() -> None:

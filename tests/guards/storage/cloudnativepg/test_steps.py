@@ -290,6 +290,13 @@ def test_a_kept_instance_holds_until_it_is_back_and_prints_the_manual_steps(way_
     assert world.deleted == []
 
 
+def test_a_kept_instance_without_a_separate_wal_volume_is_awaited() -> None:
+    world = World().cluster("w1", "w2", "w3")
+    del world.objects[CLAIMS, "pg-2-wal"], world.objects[VOLUMES, "pv-pg-2-wal"]
+    with pytest.raises(Refused, match="not Ready again"):
+        steps.await_return(world.call(entry=KEPT), replaced(world)[1])
+
+
 class WithRealUids(World):
     def add(self, plural, name, namespace="", head=None, **rest):
         uid = str(uuid5(NAMESPACE_OID, f"{plural}/{name}"))

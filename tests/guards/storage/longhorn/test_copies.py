@@ -3,6 +3,7 @@
 import pytest
 
 from guards.kube.errors import Forbidden
+from guards.shared.remedies import Risk
 from guards.shared.sentences import advised
 from guards.shared.storage import Disks
 from guards.storage.copies import copies_of
@@ -43,7 +44,7 @@ def test_single_replica_holds_only_its_machine_until_there_is_a_second(state: st
 
     spec = world.volumes["data"]["spec"]
     assert spec["numberOfReplicas"] == 2
-    assert spec["dataLocality"] != "strict-local"
+    assert spec["dataLocality"] in ("disabled", "best-effort")
     assert held(world) == ["w1 app/data"]
     world.replica("data", "w2")
     assert held(world) == []
@@ -109,6 +110,20 @@ def test_detached_volume_holds_its_other_machines_until_the_rebuild_is_done() ->
     assert "lacks a replica" in text(world)
     world.replica("idle", "w1")
     assert held(world) == []
+
+
+def test_printed_command_lets_longhorn_rebuild_a_detached_volume_that_has_one_replica_left() -> None:
+    world = World()
+    world.volume("idle", "w1", state="detached", numberOfReplicas=2)
+    world.type(text(world))
+    assert world.volumes["idle"]["spec"]["offlineRebuilding"] == "enabled"
+
+
+@pytest.mark.parametrize(("wanted", "offered"), [(1, True), (2, False)])
+def test_loss_of_a_last_replica_is_offered_only_for_a_volume_that_is_meant_to_have_one(wanted, offered) -> None:
+    world = World()
+    world.volume("data", "w1", numberOfReplicas=wanted)
+    assert any(remedy.loss is Risk.DATA for remedy in world.copies().last[0].remedies) is offered
 
 
 def test_volumes_without_data_hold_nothing() -> None:

@@ -40,6 +40,22 @@ def test_lost_disk_holds_until_a_person_types_the_printed_steps(world: World, su
     assert set(world.nodes) == {successor, "w2", "w3"} - {""}
 
 
+def test_printed_steps_replace_several_lost_disks_of_the_node_that_is_listed_last(world: World) -> None:
+    world.add_disk("w1", FAST)
+    world.nodes["w1"] = world.nodes.pop("w1")
+    world.type(world.refusal(world.replace()))
+    assert set(world.replicas) == {"data-w2"}
+    assert set(world.disks("w1")) == {DEFAULT, FAST}
+
+
+def test_default_disk_without_tags_moves_to_a_new_node_name_by_itself(world: World) -> None:
+    record = world.replace("w9", keep=[DEFAULT])
+    message = world.refusal(record)
+    world.type(message)
+    steps.await_return(world.call(), record)
+    assert "w1" not in world.nodes
+
+
 def test_printed_patch_fails_on_another_disk_of_the_same_name(world: World) -> None:
     message = world.refusal(world.replace())
     world.nodes["w1"]["status"]["diskStatus"]["default"]["diskUUID"] = world.media["w1"][DEFAULT]

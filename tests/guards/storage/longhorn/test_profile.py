@@ -8,6 +8,7 @@ from guards.checks.expression import Expression
 from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.storage import Disks
+from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.profile import profile_of
 from tests.guards.storage.longhorn.world import FAST, NAMESPACE, World, disk, ready
 
@@ -39,6 +40,15 @@ def test_volumes(state: str, robustness: str, expected: bool) -> None:
 
 def test_checks_that_a_dead_machine_fails_let_it_be_repaired() -> None:
     assert [each.skip_for_repair for each in profile_of(World().entry).checks] == [True] * 3
+
+
+@pytest.mark.parametrize(("name", "kind"), [("volumes", "Volume"), ("disks", "Node"), ("managers", "DaemonSet")])
+def test_checks_read_longhorns_namespace_in_the_workload_cluster(name: str, kind: str) -> None:
+    check = source(name)
+    assert check.secret == KUBECONFIGS
+    assert check.namespace == NAMESPACE
+    assert check.kind == kind
+    assert check.resource == f"{kind.lower()}s"
 
 
 def test_only_volumes_may_be_absent() -> None:
@@ -83,4 +93,5 @@ def test_only_wiped_disks_need_an_account_that_changes_anything() -> None:
     assert {verb for grant in (*wiped.reads, *kept.reads) for verb in grant.verbs} == {"get", "list"}
     assert {(grant.group, grant.namespace) for grant in wiped.changes} == {("longhorn.io", NAMESPACE)}
     assert (kept.changes, [step.changes for step in kept.steps.values()]) == ((), [False, False])
+    assert [step.changes for step in wiped.steps.values()] == [False, True]
     assert wiped.waivers == (f"disruption-budget/{NAMESPACE}/instance-manager-*",)

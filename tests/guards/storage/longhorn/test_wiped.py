@@ -31,7 +31,7 @@ def default_status(world: World, node: str) -> Object:
 def test_successor_ends_with_the_same_disks_and_tags_and_nothing_stays_behind(world: World, successor: str) -> None:
     world.nodes["w1"]["spec"]["tags"] = ["rack-1"]
     world.nodes["w1"]["spec"]["disks"]["default"] |= {"allowScheduling": False, "tags": ["os"], "storageReserved": 5}
-    world.add_disk("w1", FAST, name="a/b~c", tags=["nvme"], storageReserved=7)
+    world.add_disk("w1", FAST, name="a/b~1c", tags=["nvme"], storageReserved=7)
     world.replica("data", "w1", FAST, name="on-fast")
     before = world.disks("w1")
     record = world.replace(successor)
@@ -45,6 +45,21 @@ def test_successor_ends_with_the_same_disks_and_tags_and_nothing_stays_behind(wo
     assert set(world.nodes) == {successor, "w2", "w3"}
     assert set(world.replicas) == {"data-w2"}
     assert world.actions(record) == []
+
+
+def test_disk_of_a_node_that_is_listed_after_a_gone_and_a_healthy_one_is_replaced(world: World) -> None:
+    world.replica("data", "w3")
+    record = world.replace()
+    world.remove("w2")
+    world.nodes["w1"] = world.nodes.pop("w1")
+    world.discard(record)
+    assert set(world.disks("w1")) == {DEFAULT}
+
+
+def test_new_disk_does_not_inherit_a_request_for_eviction(world: World) -> None:
+    world.nodes["w1"]["spec"]["disks"]["default"] |= {"allowScheduling": False, "evictionRequested": True}
+    world.discard(world.replace())
+    assert world.disks("w1")[DEFAULT]["evictionRequested"] is False
 
 
 def test_scale_down_removes_the_node_and_its_replicas(world: World) -> None:
@@ -111,7 +126,7 @@ def test_machine_without_longhorn_has_an_empty_record() -> None:
 
 
 def test_disk_without_a_uuid_does_not_match_unscheduled_replicas(world: World) -> None:
-    world.nodes["w1"]["spec"]["disks"]["unmounted"] = disk("/var/mnt/none")
+    world.nodes["w1"]["spec"]["disks"]["absent"] = disk("/var/mnt/none")
     world.volume("new", "w3")
     world.replicas["new-w3"]["spec"] |= {"diskID": "", "nodeID": "", "healthyAt": ""}
     world.reconcile()

@@ -162,6 +162,8 @@ class World:
             _, _, namespace, verb, resource, name, *rest = shlex.split(line)
             (kind,) = (each for each in self.objects if each.resource == resource)
             assert namespace == NAMESPACE
+            is_patch = rest[:2] in (["--type=json", "-p"], ["--type=merge", "-p"])
+            assert verb == ("patch" if is_patch else "delete")
             if name == "-l":
                 disks = rest[0].removeprefix("longhorndiskuuid in (").removesuffix(")").split(",")
                 for each in [key for key, item in self.objects[kind].items() if item["spec"]["diskID"] in disks]:

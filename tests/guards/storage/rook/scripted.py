@@ -82,7 +82,8 @@ class Scripted:
         if words not in self.answers:
             self.changes.append(words)
         answer = self.answers.get(words, "")
-        return Finished(0, answer if isinstance(answer, str) else json.dumps(answer), "")
+        fails = words.startswith("tell osd.*") and not all(row["up"] for row in self.osds)
+        return Finished(int(fails), answer if isinstance(answer, str) else json.dumps(answer), "")
 
     def get(self, kind: Kind, _namespace: str, name: str) -> Object:
         for each in self.objects[kind.name]:

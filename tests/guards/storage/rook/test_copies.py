@@ -52,6 +52,7 @@ CODED = {"replicated": {"size": 0}, "erasureCoded": {"dataChunks": 2, "codingChu
         ("CephBlockPool", THREE, ""),
         ("CephBlockPool", CODED, ""),
         ("CephBlockPool", ONE, "abc"),
+        ("CephBlockPool", {"erasureCoded": {"dataChunks": 2}}, "abc"),
         ("CephBlockPool", THREE | {"failureDomain": "osd"}, "a"),
         ("CephBlockPool", CODED | {"failureDomain": "osd"}, "ab"),
         ("CephFilesystem", {"metadataPool": THREE, "dataPools": [THREE, ONE]}, "abc"),
@@ -154,7 +155,10 @@ def test_monitor_that_has_lost_its_address_is_to_be_stopped(host_network: bool, 
     assert list(obstacles(Pod=[TOOLS, OSD, monitor]).values()) == [stop] * held
 
 
-@pytest.mark.parametrize(("code", "missing"), [("PG_DEGRADED", True), ("OSD_DOWN", True), ("OBJECT_MISPLACED", False)])
+@pytest.mark.parametrize(
+    ("code", "missing"),
+    [("OBJECT_UNFOUND", True), ("PG_DEGRADED", True), ("OSD_DOWN", True), ("OBJECT_MISPLACED", False)],
+)
 def test_copies_are_missing_by_cephs_codes_even_if_they_are_muted(code: str, missing: bool) -> None:
     ceph = {"health": "HEALTH_OK", "details": {code: {"message": "why"}}}
     shortages = found(Disks.KEPT, CephCluster=[{"metadata": {}, "status": {"ceph": ceph}}]).missing

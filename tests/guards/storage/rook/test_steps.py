@@ -59,6 +59,12 @@ def test_osds_without_an_identity_are_refused(ceph: Scripted, objects: dict[str,
         steps.record(ceph.call())
 
 
+def test_osd_without_the_variable_for_its_uuid_is_refused(ceph: Scripted) -> None:
+    del ceph.objects["Deployment"][0]["spec"]["template"]["spec"]["containers"][0]["env"]
+    with pytest.raises(Refused, match="cannot be identified"):
+        steps.record(ceph.call())
+
+
 def test_recording_needs_the_toolbox_only_for_a_node_with_osds(ceph: Scripted) -> None:
     ceph.objects["Pod"] = []
     assert steps.record(ceph.call(node="other")) == {}
@@ -121,6 +127,12 @@ def test_running_osd_is_not_purged(ceph: Scripted, change: Change) -> None:
         steps.discard(ceph.call(), RECORD)
 
 
+def test_another_ceph_cluster_is_refused_at_once(ceph: Scripted) -> None:
+    with pytest.raises(Refused, match="reaches Ceph cluster") as refusal:
+        steps.discard(ceph.call(), RECORD | {"fsid": "earlier"})
+    assert refusal.value.final
+
+
 def test_different_shards_count_as_copies(ceph: Scripted) -> None:
     ceph.group["avail_no_missing"] = ["1(0)", "2(1)"]
     assert ceph.applied(steps.discard(ceph.call(), RECORD)) == [PURGE]
@@ -158,6 +170,7 @@ def test_osd_on_a_claim_is_left_to_a_person(ceph: Scripted) -> None:
 
 
 def test_host_goes_before_the_deployment_whose_deletion_prompts_the_operator(ceph: Scripted) -> None:
+    ceph.answers["osd tree"]["nodes"].insert(0, {"name": "default", "type": "root", "children": [-2, -3]})
     del ceph.osds[0]
     assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["osd crush rm a-lab", DELETE]
 
@@ -166,6 +179,20 @@ def test_only_a_key_that_would_block_the_new_osd_is_removed_and_after_the_pod_th
     del ceph.osds[0]
     ceph.answers["auth ls"]["auth_dump"] += [{"entity": "osd.0"}, {"entity": "osd.3"}, {"entity": "mds.0"}]
     assert ceph.applied(steps.discard(ceph.call(), RECORD)) == ["osd crush rm a-lab", DELETE, "auth rm osd.0"]
+
+
+def test_key_cannot_be_removed_after_its_evidence_is_stale(ceph: Scripted) -> None:
+    del ceph.osds[0]
+    ceph.answers["auth ls"]["auth_dump"] += [{"entity": "osd.0"}]
+    actions = steps.discard(ceph.call(), RECORD)
+    ceph.seconds = FRESH - 1
+    ceph.applied(actions)
+    assert ceph.deadlines["auth rm osd.0"] == FRESH
+
+
+def test_key_of_the_osd_with_the_highest_number_is_removed(ceph: Scripted) -> None:
+    del ceph.osds[2]
+    assert "auth rm osd.2" in ceph.applied(steps.discard(ceph.call(), RECORD | {"osds": ["uuid-2"]}))
 
 
 def test_key_stays_if_a_new_osd_has_got_its_number_meanwhile(ceph: Scripted) -> None:
@@ -205,6 +232,10 @@ def test_noout_is_marked_then_set_and_muted_only_if_alone(ceph: Scripted, others
         "osd set-group noout osd.0",
         *mute,
     ]
+
+
+def test_nothing_is_muted_before_ceph_warns(ceph: Scripted) -> None:
+    assert ceph.applied(steps.prepare(ceph.call(Disks.KEPT), RECORD))[-1] == "osd set-group noout osd.0"
 
 
 def test_interrupted_preparation_is_completed_once(ceph: Scripted) -> None:
