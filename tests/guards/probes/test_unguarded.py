@@ -145,6 +145,33 @@ def test_a_line_for_a_class_covers_no_other(world, storage_class, is_held):
     assert bool(waits(Declaration(LONGHORN, storage_class, Data.DISPOSABLE))) == is_held
 
 
+@pytest.mark.parametrize(
+    ("first", "state"),
+    [
+        (csi("ebs.csi.aws.com"), ALL),
+        (LOCAL | on("node-w-3"), {}),
+        (LOCAL | on("node-w-3"), {"waive": "local-volume/db/a"} | ALL),
+        (LOCAL | on("node-w-3") | {"storageClassName": "scratch"}, ALL),
+    ],
+    ids=["external", "on a later machine", "waived", "disposable"],
+)
+def test_a_volume_that_holds_nothing_does_not_hide_the_next_one(world, first, state):
+    world.claim("a", first)
+    world.claim("b", csi(LONGHORN))
+    assert waits(Declaration(None, "scratch", Data.DISPOSABLE), **state) == [f"{RULE}/{LONGHORN}"]
+
+
+def test_a_single_replica_on_a_known_node_holds_only_that_machine_for_an_earlier_config(world):
+    world.claim("data", csi(LINSTOR) | on("node-w-3"))
+    assert waits() == []
+
+
+def test_a_run_takes_its_entries_from_the_storage_parameter(world):
+    world.claim("data", csi(LONGHORN))
+    storage = encode_storage([Entry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")])
+    assert questions(world, *Policy.of(make_poll(storage=storage).parameters).entries) == ()
+
+
 def test_an_entry_covers_only_its_own_system(world):
     world.claim("a", csi(LONGHORN))
     world.claim("b", csi(LINSTOR))
@@ -195,10 +222,16 @@ def test_all_nfs_volumes_are_one_question(world):
 
 @pytest.mark.parametrize(
     ("server", "annotations"),
-    [("files.shop.svc.cluster.local", {}), ("node-w-2", {}), ("192.0.2.7", {}), ("10.96.0.9", {"EXPORT_block": "x"})],
+    [
+        ("files.shop.svc.cluster.local", {}),
+        ("node-w-2", {}),
+        ("192.0.2.7", {}),
+        ("[2001:db8::7]", {}),
+        ("10.96.0.9", {"EXPORT_block": "x"}),
+    ],
 )
 def test_a_line_for_nfs_does_not_cover_a_server_in_the_cluster(world, server, annotations):
-    world.objects["nodes", "node-w-1"]["status"]["addresses"] = [{"address": "192.0.2.7"}]
+    world.objects["nodes", "node-w-1"]["status"]["addresses"] = [{"address": "192.0.2.7"}, {"address": "2001:db8::7"}]
     world.claim("data", {"nfs": {"server": server}})
     world.objects[VOLUMES, "pv-data"]["metadata"]["annotations"] = annotations
     assert waits(Declaration("nfs", data=Data.EXTERNAL), **ALL) == [f"{RULE}/nfs-in-cluster"]

@@ -5,6 +5,7 @@ import json
 from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -27,8 +28,8 @@ PROFILE = Profile(
     (),
     {Phase.BEFORE_MACHINE: Step("record"), Phase.AFTER_MACHINE: Step("purge", changes=True)},
     reads=(
-        Grant("apps", ("deployments",), ("list",), "rook-ceph"),
         Grant("", ("configmaps",), ("list",), "rook-ceph", advisory=True),  # which the account never has
+        Grant("apps", ("deployments",), ("list",), "rook-ceph"),
     ),
     changes=(Grant("apps", ("deployments",), ("delete",), "rook-ceph"),),
 )
@@ -48,10 +49,10 @@ class Workload(Source):
             return reply(200, node("old") | {"apiVersion": "v1", "kind": "Node"})
         return super()._answer(request)
 
-    def run(self, verb: str, **values: str) -> tuple[Exit, str]:
+    def run(self, verb: str, sleep=pytest.fail, **values: str) -> tuple[Exit, str]:
         encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED])} | values).encode()).decode()
         log = self.folder / "termination-log"
-        code = pod.Pod(self.folder, self.folder / "outputs", log, pytest.fail).main(verb, encoded)
+        code = pod.Pod(self.folder, self.folder / "outputs", log, sleep).main(verb, encoded)
         return code, log.read_text() if log.exists() else ""
 
 
@@ -82,6 +83,15 @@ def test_step_that_changes_nothing_cannot_get_the_other_client(workload):
         Exit.REFUSED,
         "the beforeMachine step of storage-rook may not change anything",
     )
+
+
+@pytest.mark.thorough
+def test_step_that_may_change_gets_the_other_client_and_repeats_a_refused_attempt(workload, monkeypatch):
+    monkeypatch.setitem(PROFILE.steps, Phase.BEFORE_MACHINE, Step("set a flag", changes=True))
+    workload.system.record = lambda call: {"is_reader": call.changer() is call.reader}
+    workload.system.prepare = Mock(side_effect=[Refused("no manager"), []])
+    assert workload.run("beforeMachine", sleep=lambda _: None) == (Exit.DONE, "")
+    assert json.loads((workload.folder / "outputs/result").read_text())["record"] == {"is_reader": False}
 
 
 @pytest.mark.parametrize(("verb", "secret"), [("beforeMachine", KUBECONFIGS), (ACCESS, CHANGER)])

@@ -194,6 +194,13 @@ def test_step_waits_for_capacity_that_comes_only_after_the_discard():
     assert world.seconds == 500
 
 
+def test_capacity_that_is_back_does_not_hide_another_that_is_missing():
+    world = World().before()
+    world.capacity = lambda *_: [FULL, replace(FULL, found=1)]
+    with pytest.raises(Refused, match="1 of 2"):
+        world.after()
+
+
 def test_slot_that_was_scaled_away_needs_no_capacity():
     world = World(room=replace(FULL, found=0)).before(other=node("other"))
     world.after(successor="", successor_node="")
@@ -272,6 +279,7 @@ def test_a_node_with_the_old_name_that_is_not_the_old_machine_does_not_hold_the_
         ('{"disks": ["a"]}', "is unreadable"),
         ("zlib:not base64", "is unreadable"),
         ("zlib:eNqr", "is unreadable"),
+        ({"version": "1"}, "is unreadable"),
         ({"version": 2}, "has version 2"),
         ({"machine": "w-2"}, "is another one"),
         ({"node": "other"}, "is another one"),
@@ -425,6 +433,15 @@ def test_disks_of_a_retried_successor_are_discarded_before_the_first_machines_ca
     world.nodes = {"host": node("new")}
     with pytest.raises(Refused, match="0 of 2"):
         world.after(successor="w-5", **{OTHERS: others})
+    assert sorted(world.discarded) == ["a", "b", "c"]
+
+
+def test_unreadable_or_foreign_record_of_another_machine_is_ignored_and_hides_no_valid_one():
+    world = World().before()
+    (valid,) = json.loads(retried(world))
+    foreign = json.dumps(json.loads(valid) | {"cluster": "default/other", "record": {"disks": ["d"]}})
+    world.nodes = {"host": node("new")}
+    world.after(successor="w-5", **{OTHERS: json.dumps(["unreadable", foreign, valid])})
     assert sorted(world.discarded) == ["a", "b", "c"]
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.shared.workload_access import LOCAL_VOLUMES
-from guards.storage.volumes import local_volumes
+from guards.storage.volumes import MOST_NAMESPACES, local_volumes
 from tests.support.storage.cloudnativepg import VOLUMES, World, on
 
 CSI, LOCAL, HOST_PATH = {"csi": {"driver": "any"}}, {"local": {"path": "/a"}}, {"hostPath": {"path": "/a"}}
@@ -25,6 +25,9 @@ CASES = {
     "several values, of which one exists": (CSI | on("w1,w9"), "w1"),
     "all but one Node are excluded": (CSI | on("w1,w2", operator="NotIn"), "w3"),
     "a number": (CSI | on("6", "rack", operator="Gt"), "w3"),
+    "a lower number": (CSI | on("7", "rack", operator="Lt"), "w2"),
+    "an unknown operator": (CSI | terms({"matchExpressions": [rule("disk", "Exists"), rule("disk", "Like")]}), ""),
+    "several values, of which none exists": (CSI | on("w8,w9"), ""),
     "rules are combined": (CSI | terms({"matchExpressions": [rule("zone", "In", "a"), rule("disk", "Exists")]}), "w3"),
     "terms are alternatives": (
         CSI | terms(*({"matchFields": [rule("metadata.name", "In", name)]} for name in ("w1", "w3"))),
@@ -68,3 +71,14 @@ def test_a_volume_that_ends_with_its_pod_is_left_out() -> None:
     world.claim("scratch", LOCAL | on("w1"), {"ownerReferences": [{"kind": "Pod", "controller": True}]})
     world.claim("data", LOCAL | on("w2"), {"ownerReferences": [{"kind": "StatefulSet", "controller": True}]})
     assert nodes_of(world) == ["w2"]
+
+
+def test_paths_without_affinity_are_found_in_any_number_of_namespaces() -> None:
+    world = World()
+    names = [f"app-{number}" for number in range(MOST_NAMESPACES + 1)]
+    for name in names:
+        world.claim(name, HOST_PATH, namespace=name)
+        world.add(
+            "pods", name, name, spec={"nodeName": "w2", "volumes": [{"persistentVolumeClaim": {"claimName": name}}]}
+        )
+    assert nodes_of(world) == ["w2"] * len(names)

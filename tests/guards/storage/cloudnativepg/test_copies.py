@@ -9,8 +9,10 @@ import pytest
 
 from guards.checks.expression import Expression
 from guards.shared.check_specs import ObjectCheck
+from guards.shared.hooks import Phase
 from guards.shared.remedies import Risk
 from guards.shared.sentences import advised
+from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, LastCopy, copies_of
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, ready
@@ -55,6 +57,12 @@ def test_an_instance_is_a_last_copy_unless_its_cluster_can_go_on_without_its_nod
 def test_the_instances_of_another_cluster_are_no_copies() -> None:
     world = World().cluster("w1").cluster("w2", "w3", name="other")
     assert [each.name for each in copies(world).last] == ["db/pg-1"]
+
+
+def test_the_claims_of_a_deleted_cluster_do_not_hide_a_last_copy() -> None:
+    world = World().cluster("w1", name="deleted").cluster("w1")
+    del world.objects["clusters", "deleted"]
+    assert [last.name for last in copies(world).last] == ["db/pg-1"]
 
 
 def test_a_single_instance_on_network_storage_is_no_last_copy() -> None:
@@ -129,7 +137,7 @@ def test_instances_that_share_a_nodes_disks_hold_it_while_a_budget_would_block(n
 def test_the_offered_patch_gives_up_no_more_budgets_than_it_must_and_ends_the_hold(nodes: str, patch: dict) -> None:
     world = World().cluster(*nodes.split())
     (found,) = undrainable(world)
-    (lifting,) = (each for each in found.remedies if each.loss is not Risk.NOTHING)
+    (lifting,) = (each for each in found.remedies if each.loss is Risk.SAFEGUARDS)
     assert json.loads(shlex.split(lifting.command)[-1]) == {"spec": patch}
     world.objects["clusters", "pg"]["spec"] |= patch
     assert undrainable(world) == []
@@ -218,6 +226,26 @@ def test_copies_are_missing_while_an_instance_is_down_or_does_not_exist(change: 
     assert [each.text.partition("db/pg has ")[2] for each in copies(world).missing] == missing
 
 
+def test_a_hibernated_cluster_does_not_hide_the_missing_instance_of_another() -> None:
+    world = World().cluster("w1", "w2")
+    world.hibernate()
+    world.cluster("w1", "w2", name="other").wipe("w2")
+    (shortage,) = copies(world).missing
+    assert "db/other" in shortage.text
+
+
+def test_the_check_reads_the_entrys_namespace_in_the_workload_cluster_and_allows_a_repair() -> None:
+    (check,) = profile(replace(WIPED, namespace="db")).checks
+    assert check.source.secret == KUBECONFIGS
+    assert check.source.namespace == "db"
+    assert (check.source.kind, check.source.resource) == ("Cluster", "clusters")
+    assert check.skip_for_repair
+
+
+def test_only_the_step_after_a_wiped_machine_may_delete() -> None:
+    assert [phase for phase, step in profile(WIPED).steps.items() if step.changes] == [Phase.AFTER_MACHINE]
+
+
 def test_the_read_only_account_only_reads_and_kept_disks_need_no_other() -> None:
     reads = profile(WIPED).reads
     assert {verb for each in reads for verb in each.verbs} == {"list"}
@@ -231,3 +259,4 @@ def test_deleting_data_outside_of_one_namespace_needs_consent(namespace: str, as
     grants = profile(replace(WIPED, namespace=namespace)).changes
     assert [each.resources[0] for each in grants if each.amounts_to_admin] == asked
     assert [each.resources[0] for each in grants if not each.namespace and "jobs" not in each.resources] == asked
+    assert [grant.namespace for grant in grants if "jobs" in grant.resources] == [namespace]

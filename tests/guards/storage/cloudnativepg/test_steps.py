@@ -80,6 +80,14 @@ def test_an_instance_that_cannot_start_on_a_node_of_the_same_name_is_destroyed(r
     assert world.deleted == EVERYTHING
 
 
+def test_a_running_sidecar_does_not_keep_a_dead_instance() -> None:
+    world, record = replaced()
+    world.pod("pg-2", "w2", state={"waiting": {"reason": "CrashLoopBackOff"}})
+    world.objects["pods", "pg-2"]["status"]["containerStatuses"].append({"name": "mesh", "state": {"running": {}}})
+    discard(world.call(), record)
+    assert world.deleted == EVERYTHING
+
+
 def answering(world: World) -> None:
     starting(world, 600)
     world.status(instancesReportedState={"pg-2": {"timeLineID": 1}})

@@ -25,6 +25,7 @@ def held(client):
 
     def held(rule: str = "last-copy", entry=WIPED) -> set[str]:
         holds = [hold for hold in copies_of(entry, client).last if hold.rule == rule]
+        assert all(hold.remedies for hold in holds)
         return {f"{hold.node} {hold.name}" for hold in holds if not hold.only_on_sidero and not hold.unless_annotated}
 
     return held
@@ -49,6 +50,14 @@ def test_healthy_cluster_holds_nothing(linstor, client, held, policy):
 def test_only_replica_holds_its_node_but_not_that_of_a_client(linstor, held, entry, phase):
     linstor.volume("single", "c", phase=phase).replicas["d"] = diskless()
     assert held(entry=entry) == {"c apps/single"}
+
+
+@pytest.mark.parametrize(("wanted", "drbd", "offered"), [(1, True, True), (2, True, False), (1, False, False)])
+def test_second_replica_is_offered_only_if_the_count_is_what_prevents_it(linstor, client, wanted, drbd, offered):
+    linstor.volume("single", "c", place_count=wanted, drbd=drbd)
+    (hold,) = copies_of(WIPED, client).last
+    (remedy,) = hold.remedies
+    assert ("--place-count 2" in remedy.command) is offered
 
 
 def test_resource_without_a_claim_is_held_under_its_own_name(linstor, held):
@@ -77,8 +86,10 @@ def test_replicas_that_are_cut_off_from_each_other_are_both_held(db, held, state
     assert held() == {"a apps/db", "b apps/db"}
 
 
-def test_replica_without_usable_data_needs_no_connection_to_go(db, held):
-    db.replicas["b"] = Replica(["Inconsistent"], connections={"a": "Connecting"})
+@pytest.mark.parametrize("states", [["Inconsistent"], ["Inconsistent", "Diskless"]])
+def test_replica_without_usable_data_needs_no_connection_to_go(db, held, states):
+    db.replicas["a"] = Replica(["UpToDate"] * len(states))
+    db.replicas["b"] = Replica(states, connections={"a": "Connecting"})
     assert held() == {"a apps/db"}
 
 
@@ -104,6 +115,14 @@ def test_survivor_that_is_cut_off_from_the_other_live_peers_is_no_copy(linstor, 
     db.replicas["b"].connections["c"] = "StandAlone"
     linstor.fail("a")
     assert "a apps/db" in held()
+
+
+@pytest.mark.parametrize("dead", ["a", "ac"])
+def test_survivor_needs_a_connection_only_to_the_peers_that_are_alive(linstor, db, held, dead):
+    db.replicas["c"] = diskless("TIE_BREAKER")
+    for node in dead:
+        linstor.fail(node)
+    assert held() == {"b apps/db"}
 
 
 def test_disks_without_drbd_are_not_copies_of_each_other(linstor, held):
@@ -284,5 +303,15 @@ def test_evacuation_needs_room_for_all_replicas_of_the_node_together(linstor, he
     linstor.volume("second", "a", "b")
     linstor.volume("third", "a", "b")
     linstor.nodes["c"].pools["data"].free = GIB
+    linstor.nodes["d"].pools["data"].free = free
+    assert held("storage-setup") == expected
+
+
+@pytest.mark.parametrize(("free", "expected"), [(2 * GIB, {"a apps/third", "b apps/third"}), (3 * GIB, set())])
+def test_evacuation_adds_up_the_replicas_that_move_to_the_only_target(linstor, held, free, expected):
+    configure(linstor, "Evacuate")
+    linstor.volume("second", "a", "b")
+    linstor.volume("third", "a", "b")
+    linstor.nodes["c"].props["AutoplaceTarget"] = "false"
     linstor.nodes["d"].pools["data"].free = free
     assert held("storage-setup") == expected

@@ -12,9 +12,10 @@ from guards.shared.remedies import Risk
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.pod import Pod
+from guards.storage.profile import profile_of
 from guards.storage.steps import Refused
 from tests.support.checks.sources import KEY, TLS, kubeconfig
-from tests.support.storage.linstor import SECRET, Pool
+from tests.support.storage.linstor import SECRET, Pool, diskless
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
 
 pytestmark = pytest.mark.thorough
@@ -84,6 +85,7 @@ def test_replicas_under_a_name_that_does_not_return_must_be_dropped_by_hand(
     linstor, replacement, entry, successor, node
 ):
     linstor.nodes["a"].policy = "Retain"
+    linstor.volume("remote", "b", "c").replicas["a"] = diskless()
     after = replacement(entry)
     linstor.leave("a")
     linstor.join("e")
@@ -95,9 +97,10 @@ def test_replicas_under_a_name_that_does_not_return_must_be_dropped_by_hand(
     after(node, successor=successor)
 
 
-def test_last_replica_is_never_offered_for_dropping(linstor, replacement):
+@pytest.mark.parametrize(("nodes", "drbd"), [("a", True), ("ba", False)])
+def test_last_replica_is_never_offered_for_dropping(linstor, replacement, nodes, drbd):
     linstor.nodes["a"].policy = "Retain"
-    linstor.volume("single", "a")
+    linstor.volume("single", *nodes, drbd=drbd)
     after = replacement(KEPT)
     linstor.leave("a")
     linstor.join("e")
@@ -115,13 +118,23 @@ def test_machine_without_pools_waits_for_nothing(linstor, replacement):
 def test_invalid_record_is_refused(linstor, client, pools):
     receipt = json.loads(run_step(client, WIPED, Phase.BEFORE_MACHINE, MACHINE)) | {"record": {"pools": pools}}
     linstor.leave("a")
-    with pytest.raises(Refused, match="invalid"):
+    with pytest.raises(Refused, match="invalid") as raised:
         run_step(
             client,
             WIPED,
             Phase.AFTER_MACHINE,
             MACHINE | GONE | {"successor_node": "b", "prepared": json.dumps(receipt)},
         )
+    assert raised.value.final
+
+
+def test_check_that_a_dead_machine_fails_lets_it_be_repaired():
+    (check,) = profile_of(WIPED).checks
+    assert check.skip_for_repair
+
+
+def test_access_to_the_api_needs_consent_because_it_exposes_secrets():
+    assert [grant.resources for grant in profile_of(WIPED).reads if grant.amounts_to_admin] == [("services/proxy",)]
 
 
 def test_pod_needs_only_the_read_only_kubeconfig_and_a_drill_announces_no_destruction(linstor, tmp_path, capsys):

@@ -205,6 +205,14 @@ def test_policy_that_allows_a_stopped_replica_still_blocks_for_a_last_one_in_use
     assert held(world, "storage-setup") == ["w1 app/data"] * blocked
 
 
+def test_volume_that_can_be_evicted_does_not_hide_one_that_cannot() -> None:
+    world = World(Disks.KEPT)
+    world.add(SETTING, "node-drain-policy", value="block-for-eviction")
+    world.volume("movable", "w1", "w2")
+    world.volume("pinned", "w1", dataLocality="strict-local")
+    assert held(world, "storage-setup") == ["w1 app/pinned"]
+
+
 def test_copies_are_missing_from_the_wipe_until_the_rebuild_but_never_of_a_blank_volume() -> None:
     world = World()
     world.volume("data", "w1", "w2")

@@ -266,6 +266,14 @@ def test_unreadable_disk_is_not_taken_for_wiped(world: World, condition: tuple[s
     assert world.writes == []
 
 
+def test_disk_that_moved_to_the_successor_and_became_unreadable_keeps_its_replicas(world: World) -> None:
+    record = world.replace("w9", keep=[DEFAULT])
+    del world.media["w9"][DEFAULT]
+    world.reconcile()
+    assert "neither back nor reported as wiped" in world.refusal(record)
+    assert "data-w1" in world.replicas
+
+
 @NAMES
 def test_successor_without_a_manager_refuses(world: World, successor: str) -> None:
     record = world.replace(successor)

@@ -6,10 +6,12 @@ from types import SimpleNamespace
 from typing import Any
 
 from guards.kube.access import Kind
-from guards.kube.errors import NotFound
+from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.workload_access import Grant
 from guards.storage.rook.pod_exec import Finished
+from guards.storage.rook.profile import profile
 from guards.storage.steps import Action, Call
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 
@@ -26,8 +28,15 @@ def pod(app: str, node: str, *labels: str) -> Object:
     return {"metadata": head, "spec": {"nodeName": node, "containers": [{"name": "main"}]}, "status": status}
 
 
+def _require(grants: Sequence[Grant], verb: str, group: str, resource: str, namespace: str) -> None:
+    for grant in grants:
+        if (grant.group, grant.namespace) == (group, namespace) and resource in grant.resources and verb in grant.verbs:
+            return
+    raise Forbidden(f"{verb} {resource}")
+
+
 class Scripted:
-    """Three hosts with an OSD each. That of Node `a`, osd.0, is down."""
+    """Three hosts with an OSD each. That of Node `a`, osd.0, is down. Each request needs a grant of the profile."""
 
     def __init__(self) -> None:
         self.osds = [osd(0, up=False), osd(1), osd(2)]
@@ -66,7 +75,9 @@ class Scripted:
     def call(self, disks: Disks = Disks.WIPED, node: str = "a", successor: str | None = None) -> Call:
         values = {"node": node, "successor_node": node if successor is None else successor}
         values |= {"machine": "old", "successor": "new" if values["successor_node"] else ""}
-        return Call(Entry(StorageKind.ROOK, disks, NAMESPACE), values, self, lambda: self, lambda _: None, print)
+        entry = Entry(StorageKind.ROOK, disks, NAMESPACE)
+        self.rights = profile(entry)
+        return Call(entry, values, self, lambda: self, lambda _: None, print)
 
     def applied(self, actions: Sequence[Action]) -> list[str]:
         assert self.changes == [], "deciding changed something"
@@ -75,6 +86,7 @@ class Scripted:
         return self.changes
 
     def execute(self, _endpoint: object, _container: object, command: Sequence[str], _seconds: float) -> Finished:
+        _require(self.rights.changes, "create", "", "pods/exec", NAMESPACE)
         if command[0] == "date":
             return Finished(0, f"{self.seconds}\n", "")
         words = " ".join(command[command.index("--format=json") + 1 :])
@@ -82,26 +94,31 @@ class Scripted:
         if words not in self.answers:
             self.changes.append(words)
         answer = self.answers.get(words, "")
-        fails = words.startswith("tell osd.*") and not all(row["up"] for row in self.osds)
+        has_down_osd = not all(row["up"] for row in self.osds)
+        fails = words.startswith("tell ") and (has_down_osd or not answer.strip())
         return Finished(int(fails), answer if isinstance(answer, str) else json.dumps(answer), "")
 
-    def get(self, kind: Kind, _namespace: str, name: str) -> Object:
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        _require(self.rights.reads, "get", kind.group, kind.plural, namespace)
         for each in self.objects[kind.name]:
             if each["metadata"]["name"] == name:
                 return each
         raise NotFound(name)
 
     def raw(self, path: str) -> bytes:
+        _require(self.rights.changes, "get", "", "pods/log", NAMESPACE)
         return self.answers[path.partition("?")[0]].encode()
 
-    def delete(self, _kind: Kind, _namespace: str, name: str, uid: str, version: str) -> None:
+    def delete(self, kind: Kind, namespace: str, name: str, uid: str, version: str) -> None:
+        _require(self.rights.changes, "delete", kind.group, kind.plural, namespace)
         self.changes.append(f"delete {name} {uid} {version}")
 
-    def list(self, kind: Kind, _namespace: str, selector: str, read: Callable[[Object], Any]) -> Any:
+    def list(self, kind: Kind, namespace: str, selector: str, read: Callable[[Object], Any]) -> Any:
         def selected(labels: dict[str, str]) -> bool:
             pairs = {f"{key}={value}" for key, value in labels.items()}
             terms = filter(None, selector.split(","))
             return all(term[1:] not in labels if term[0] == "!" else term in pairs for term in terms)
 
+        _require(self.rights.reads, "list", kind.group, kind.plural, namespace)
         found = [each for each in self.objects.get(kind.name, ()) if selected(each["metadata"].get("labels", {}))]
         return [read(each | {"metadata": {"uid": "u", "resourceVersion": "7"} | each["metadata"]}) for each in found]

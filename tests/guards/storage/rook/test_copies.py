@@ -152,7 +152,7 @@ def test_monitor_that_has_lost_its_address_is_to_be_stopped(host_network: bool, 
     monitor = daemon("mon", "b", "b") | {"status": status}
     monitor["spec"] |= {"hostNetwork": host_network, "containers": [{"args": ["--id=b", "--public-addr=10.0.0.1"]}]}
     stop = "kubectl -n rook-ceph scale deployment rook-ceph-mon-b --replicas=0"
-    assert list(obstacles(Pod=[TOOLS, OSD, monitor]).values()) == [stop] * held
+    assert list(obstacles(Pod=[TOOLS, OSD, daemon("mon", "a", "a"), monitor]).values()) == [stop] * held
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from guards.checks.expression import Expression
 from guards.kube.ports import Object
 from guards.shared.preconditions import is_waived, valid_waiver
 from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.rook.profile import HEALTHY, RECOVERED, profile
 from tests.guards.storage.rook.samples import reported
 
@@ -64,3 +65,16 @@ def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(dis
     assert {each.namespace for each in found.changes} == {"ceph"}
     assert [each.resources for each in found.changes if each.amounts_to_admin] == [("pods/exec",)]
     assert any("delete" in each.verbs for each in found.changes) is deletes
+
+
+@pytest.mark.parametrize(
+    ("name", "api_version", "kind", "may_be_absent"),
+    [("health", "ceph.rook.io/v1", "CephCluster", False), ("recovery", "policy/v1", "PodDisruptionBudget", True)],
+)
+def test_checks_read_rooks_namespace_in_the_workload_cluster(name, api_version, kind, may_be_absent) -> None:
+    checks = profile(Entry(StorageKind.ROOK, Disks.WIPED, "ceph")).checks
+    (source,) = (check.source for check in checks if check.name == name)
+    assert source.secret == KUBECONFIGS
+    assert source.namespace == "ceph"
+    assert (source.api_version, source.kind, source.resource) == (api_version, kind, f"{kind.lower()}s")
+    assert source.allow_empty is may_be_absent

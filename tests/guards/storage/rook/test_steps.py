@@ -260,6 +260,12 @@ def test_release_clears_the_machines_flags_or_all_of_ours(ceph: Scripted, record
     assert ceph.applied(steps.release(ceph.call(Disks.KEPT), record)) == cleared + more
 
 
+@pytest.mark.parametrize(("disks", "record"), [(Disks.WIPED, RECORD), (Disks.KEPT, {})])
+def test_release_needs_no_toolbox_if_no_flag_was_set(ceph: Scripted, disks: Disks, record: dict) -> None:
+    ceph.objects["Pod"] = []
+    assert steps.release(ceph.call(disks), record) == []
+
+
 def test_osd_has_returned_once_it_answers_or_was_purged_by_hand(ceph: Scripted) -> None:
     for up, version in ((0, "18"), (1, "\n")):
         ceph.osds[0]["up"], ceph.answers["tell osd.0 version"] = up, version

@@ -5,6 +5,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from websocket import ABNF, WebSocketBadStatusException
@@ -29,6 +30,19 @@ def toolbox(answer: Callable[[Sequence[str]], Finished], monotonic: Callable[[],
 def test_deadline_is_on_the_pods_clock_and_ends_with_the_evidence(elapsed: float, deadline: str) -> None:
     box = toolbox(lambda words: Finished(0, words[4], ""), iter((7, 7 + elapsed)).__next__)
     assert box.run("status") == deadline
+
+
+@pytest.mark.parametrize("clock", [Finished(1, "1000", ""), Finished(0, "%s", "")])
+def test_toolbox_without_a_readable_clock_is_refused(clock: Finished) -> None:
+    with pytest.raises(Refused, match="cannot run date"):
+        Toolbox("ceph", lambda *_: clock)
+
+
+def test_step_waits_for_a_command_until_after_its_deadline() -> None:
+    run = Mock(return_value=Finished(0, "1000", ""))
+    Toolbox("ceph", run, lambda: 0).run("status")
+    command, seconds = run.call_args.args
+    assert 1000 + seconds > int(command[4])
 
 
 @pytest.mark.parametrize(
@@ -70,6 +84,11 @@ def run(pki: Path, answer: Answer, *command: str, seconds: float = 30, name: str
 def pings(_: Sequence[str]) -> Iterator[bytes]:
     while not threading.Event().wait(0.02):
         yield ABNF(1, 0, 0, 0, ABNF.OPCODE_PING, 0, b"").format()
+
+
+@pytest.mark.thorough
+def test_exec_of_a_command_that_succeeds_returns_zero_even_if_its_output_is_not_utf8(pki: Path) -> None:
+    assert run(pki, process, "printf", r"\377").code == 0
 
 
 @pytest.mark.thorough
