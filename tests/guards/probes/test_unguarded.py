@@ -9,6 +9,7 @@ from guards.shared.check_specs import Check, PrometheusCheck, encode
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from guards.shared.volumes import Data, Declaration, encode_volumes
 from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.storage.unguarded.advice import answers
 from guards.storage.unguarded.decision import Policy, holds
 from guards.storage.unguarded.reading import read_unguarded
 from guards.storage.volumes import Term
@@ -211,6 +212,16 @@ def test_a_ceph_is_external_only_if_its_own_ceph_cluster_can_be_read_and_says_so
     assert questions(world), "this account may not list CephClusters"
     world.claim("b", csi(ROOK, clusterID="near"))
     assert waits() == [f"{RULE}/{ROOK}"]
+
+
+@pytest.mark.parametrize(
+    ("source", "is_offered"),
+    [(NFS, True), (csi(ROOK), True), (csi(LONGHORN), False), (LOCAL, False), (LOCAL | on("node-w-1"), False)],
+)
+def test_the_line_for_external_data_is_never_offered_for_data_that_must_be_on_the_machines(world, source, is_offered):
+    world.claim("data", source)
+    (question,) = questions(world)
+    assert any("data: external" in remedy.text for remedy in answers(question, Policy())) is is_offered
 
 
 def test_all_nfs_volumes_are_one_question(world):
