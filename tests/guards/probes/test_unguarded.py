@@ -224,6 +224,13 @@ def test_the_line_for_external_data_is_never_offered_for_data_that_must_be_on_th
     assert any("data: external" in remedy.text for remedy in answers(question, Policy())) is is_offered
 
 
+def test_a_line_for_the_nfs_driver_outranks_one_for_all_nfs(world):
+    world.claim("data", csi("nfs.csi.k8s.io", server="nas.example.org"))
+    general = Declaration("nfs", None, Data.EXTERNAL)
+    assert waits(general, **ALL) == []
+    assert waits(general, Declaration("nfs.csi.k8s.io", None, check="missing"), **ALL) == [f"{RULE}/nfs"]
+
+
 def test_all_nfs_volumes_are_one_question(world):
     world.claim("a", NFS)
     world.claim("b", csi("nfs.csi.k8s.io", server="192.0.2.1") | {"storageClassName": "media"})

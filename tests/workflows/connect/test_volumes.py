@@ -21,23 +21,25 @@ def doctor_row(world):
 
 
 @pytest.mark.parametrize(
-    ("unguarded", "choice"),
+    ("unguarded", "choice", "key"),
     [
-        (volume("a", **NFS), 0),
-        (volume("a", "ceph.rbd.csi.ceph.com"), 0),
-        (volume("a", local={}, storageClassName="2024", **on("host-1")), -1),
-        (volume("a", local={}, **on("host-1")), -1),
+        (volume("a", **NFS), 0, "volumes"),
+        (volume("a", "ceph.rbd.csi.ceph.com"), 0, "storage"),
+        (volume("a", local={}, storageClassName="2024", **on("host-1")), -1, "volumes"),
+        (volume("a", local={}, **on("host-1")), -1, "volumes"),
     ],
     ids=["external", "entry", "class", "no class"],
 )
-def test_a_printed_line_works_in_the_file_that_init_wrote(init, unguarded, choice):
+def test_a_printed_line_works_in_the_file_that_init_wrote(init, unguarded, choice, key):
     init.workload.put(unguarded, item("v1", "Namespace", "ceph"))
     lines = printed_lines(init.run("init").stderr)
     assert printed_lines(init.connect().stderr) == lines
     row = doctor_row(init)
     assert row["result"] == "bad"
     assert printed_lines(row["next"]) == lines
-    paste(init.folder / "rollout.yaml", *lines[choice])
+    line, printed_key = lines[choice]
+    assert printed_key == key
+    paste(init.folder / "rollout.yaml", line, key)
     assert doctor_row(init)["result"] == "good"
 
 
