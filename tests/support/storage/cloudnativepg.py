@@ -19,6 +19,7 @@ from guards.shared.storage import Disks, Entry, StorageKind
 from guards.shared.workload_access import DISRUPTION_BUDGETS, EXTERNAL_CEPHS, Grant
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.steps import Call
+from tests.support.storage.grants import is_granted
 
 WIPED = Entry(StorageKind.CLOUDNATIVEPG, Disks.WIPED)
 KEPT = Entry(StorageKind.CLOUDNATIVEPG, Disks.KEPT)
@@ -136,8 +137,7 @@ class Account:
     grants: tuple[Grant, ...]
 
     def _require(self, verb: str, kind: Kind, namespace: str) -> None:
-        fitting = (each for each in self.grants if each.group == kind.group and each.namespace in ("", namespace))
-        if not any(verb in each.verbs and kind.plural in each.resources for each in fitting):
+        if not is_granted(self.grants, verb, kind.group, kind.plural, ("", namespace)):
             raise Forbidden(f"{verb} {kind.resource} in {namespace or 'all namespaces'}")
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], Any]) -> list[Any]:

@@ -15,6 +15,7 @@ from guards.storage.profile import STEP_READS, profile_of
 from guards.storage.sequence import Sequence
 from guards.storage.steps import Call, system_of
 from tests.support.cli.fakeapi import FakeApi, not_found, status
+from tests.support.storage.grants import is_granted
 from tests.support.storage.linstor import NAMESPACE, Json, Linstor
 
 WIPED = Entry(StorageKind.LINSTOR, Disks.WIPED, NAMESPACE)
@@ -80,11 +81,7 @@ class LinstorApi(FakeApi):
         return self._may(asked["verb"], asked["group"], resource, asked["namespace"], asked.get("name", ""))
 
     def _may(self, verb: str, group: str, resource: str, namespace: str = "", name: str = "") -> bool:
-        for grant in self.grants:
-            is_there = grant.namespace in ("", namespace) and (not grant.names or name in grant.names)
-            if is_there and grant.group == group and resource in grant.resources and verb in grant.verbs:
-                return True
-        return False
+        return is_granted(self.grants, verb, group, resource, ("", namespace), name)
 
 
 def run_step(client: Client, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:

@@ -26,6 +26,7 @@ from guards.storage.longhorn import steps
 from guards.storage.longhorn.reading import NODE, REPLICA, SETTING, VOLUME
 from guards.storage.profile import profile_of
 from guards.storage.steps import Action, Call, Record, Refused
+from tests.support.storage.grants import is_granted
 
 NAMESPACE = "storage"
 DEFAULT, FAST = "/var/lib/longhorn/", "/var/mnt/fast"
@@ -286,8 +287,6 @@ class Account:
         self.world.delete(kind, name)
 
     def _allowed(self, verb: str, kind: Kind, namespace: str, name: str = "") -> dict[str, Object]:
-        for each in self.grants:
-            asked = (each.group, each.namespace) == (kind.group, namespace) and kind.plural in each.resources
-            if asked and verb in each.verbs and name in (each.names or (name,)):
-                return self.world.objects[kind]
+        if is_granted(self.grants, verb, kind.group, kind.plural, (namespace,), name):
+            return self.world.objects[kind]
         raise Forbidden(f"{verb} {kind.resource}")

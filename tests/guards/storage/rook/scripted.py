@@ -14,6 +14,7 @@ from guards.storage.rook.pod_exec import Finished
 from guards.storage.rook.profile import profile
 from guards.storage.steps import Action, Call
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
+from tests.support.storage.grants import is_granted
 
 RECORD = {"fsid": "fsid", "osds": ["uuid-0"], "hosts": ["a-lab"]}
 
@@ -29,10 +30,8 @@ def pod(app: str, node: str, *labels: str) -> Object:
 
 
 def _require(grants: Sequence[Grant], verb: str, group: str, resource: str, namespace: str) -> None:
-    for grant in grants:
-        if (grant.group, grant.namespace) == (group, namespace) and resource in grant.resources and verb in grant.verbs:
-            return
-    raise Forbidden(f"{verb} {resource}")
+    if not is_granted(grants, verb, group, resource, (namespace,)):
+        raise Forbidden(f"{verb} {resource}")
 
 
 class Scripted:
