@@ -6,7 +6,8 @@ admission-gate:
   means: In enforce mode, the gate is installed, and rejects a test request. It needs Kubernetes 1.30 or newer on the management cluster.
   do: Run the printed command, or install again. **Until this passes, a change may replace machines without permits.**
 argo-defaults:
-  means: No [setting of Argo's workflow controller](argo-settings.md) changes the result of a run, or deletes its records early.
+  means: No [setting of Argo's workflow controller](compatibility.md#argo-workflows) changes the result of a run, or deletes
+    its records early.
   do: Change the named setting in the controller's ConfigMap.
 argo-events:
   means: Argo Events, which starts a run when a control plane changes, is ready and has a [supported version](install.md#requirements).
