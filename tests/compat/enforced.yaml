@@ -16,9 +16,12 @@ preconditions:
   hosts: true
   images: true
   localVolumes: true
+  allVolumes: true
   talosctl: {tag: v1.13.9}
   disruptionBudgets: {secret: capi-rollout-kubeconfigs}
   waive: [host-power/server-3]
+hosts: {rebootFreed: true}
+events: {eventBus: {name: default, namespace: argo-events}}
 hooks:
   beforeRollout:
     - {name: snapshot, container: {image: "registry.example.org/snapshot:1", command: [snapshot]}}
@@ -31,6 +34,10 @@ hooks:
 storage:
   - {kind: rook, disks: wiped}
   - {kind: longhorn, disks: kept}
+  - {kind: linstor, disks: wiped}
+volumes:
+  - {driver: nfs, data: external}
+  - {driver: rbd.csi.ceph.com, check: ceph}
 checks:
   - name: ceph
     stableFor: 3m
@@ -50,6 +57,7 @@ clusters:
     overlay: homelab
     trigger: false
     storage: [{kind: cloudnativepg, disks: wiped, namespace: db, grace: 2m}]
+    volumes: [{storageClass: scratch, data: disposable}, {driver: local, storageClass: "", check: ceph}]
     checks:
       - name: freeze
         objects:

@@ -164,6 +164,8 @@ def signature(name: str, thing: Any) -> Traits:
     yield name, ""
     if not callable(thing) or (isinstance(thing, type) and issubclass(thing, Exception | dict)):
         return
+    if getattr(thing, "__bases__", ()) == (str,):  # such as `Unchecked`, which has no signature of its own
+        return
     for position, each in enumerate(inspect.signature(thing).parameters.values()):
         yield name, each.name
         if each.kind is each.POSITIONAL_OR_KEYWORD:

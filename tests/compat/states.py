@@ -21,6 +21,7 @@ from guards.storage.receipt import VERSION, Receipt
 from guards.storage.steps import Call, system_of
 from tests.guards.storage.longhorn.world import World as Longhorn
 from tests.guards.storage.rook.scripted import Scripted
+from tests.rollouts.hosts.scenes import Scene
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.retry.stalled import ONLY_A_HOOK, reverted
 from tests.support.hooks.argo import AFTER, Hooked
@@ -153,6 +154,32 @@ def retried() -> Cluster:
     return world.cluster
 
 
+def stopped() -> Cluster:
+    """Simulate a run that is stopped while the first of three workers is leaving."""
+    world = Outage({"a": 3})
+    world.git.commit("a")
+    world.on("removal", lambda: world.cluster.runs[-1].stop_soon(1), delay=5)
+    world.run()
+    assert world.removed == ["a-1"]
+    return world.cluster
+
+
+def host_released() -> Cluster:
+    """Simulate a run that is stopped while a freed host without a BMC awaits its reboot, because Sidero is down."""
+    lab = Scene()
+    lab.when_released(lab.release_and_stop_sidero)
+    lab.run(until=lambda: lab.seconds > lab.released_at + 60)
+    lab.stop_run()
+    return lab
+
+
+def host_rebooted() -> Cluster:
+    """Simulate a run that is lost just after it has rebooted a freed host."""
+    lab = Scene()
+    lab.run(until=lambda: lab.freed.requests)
+    return lab
+
+
 def storage_calls() -> dict[str, Call]:
     """Return a call of the step before a machine for each storage system, on a Node that holds data."""
     longhorn = Longhorn()
@@ -183,7 +210,7 @@ def record(config: Path, folder: Path) -> None:
         "receipts": {kind: _receipt(call) for kind, call in storage_calls().items()},
     }
     scenarios = held, revoked, suspended, permitted, hook_pending, hook_failed, over_budget, deadlocked, last_copy
-    for scenario in (*scenarios, retry_offered, retried):
+    for scenario in (*scenarios, retry_offered, retried, stopped, host_released, host_rebooted):
         with redirect_stdout(StringIO()):
             documents[scenario.__name__] = _objects(scenario())
     for name, document in documents.items():
