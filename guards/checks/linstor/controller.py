@@ -5,6 +5,8 @@ needs, and no error quotes a response. The names of objects are the only text th
 """
 
 import re
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Annotated, TypeVar
 
 from pydantic import AliasPath, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
@@ -101,17 +103,58 @@ class SnapshotRow(_Row):
     flags: list[str] = []
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Listing:
+    """The objects of one controller."""
+
+    nodes: list[NodeRow]
+    pools: list[PoolRow]
+    resources: list[ResourceRow]
+    definitions: list[DefinitionRow]
+    group_of: Mapping[str, GroupRow | None]
+    """The group of each definition. None if it was deleted between two requests."""
+    defaults: Properties
+
+
+_NODES, _POOLS, _GROUPS = TypeAdapter(list[NodeRow]), TypeAdapter(list[PoolRow]), TypeAdapter(list[GroupRow])
+_RESOURCES, _DEFINITIONS = TypeAdapter(list[ResourceRow]), TypeAdapter(list[DefinitionRow])
+_PROPERTIES = TypeAdapter(Properties)
+
+
+def listing(client: Client, namespace: str) -> Listing:
+    """Read each object before those that it refers to. Raises KubeError."""
+    resources = get(client, namespace, "view/resources", _RESOURCES)
+    definitions = get(client, namespace, "resource-definitions", _DEFINITIONS)
+    groups = {group.name: group for group in get(client, namespace, "resource-groups", _GROUPS)}
+    return Listing(
+        resources=resources,
+        definitions=definitions,
+        group_of={definition.name: groups.get(definition.resource_group_name) for definition in definitions},
+        defaults=get(client, namespace, "controller/properties", _PROPERTIES),
+        pools=get(client, namespace, "view/storage-pools", _POOLS),
+        nodes=get(client, namespace, "nodes", _NODES),
+    )
+
+
 def get(client: Client, namespace: str, path: str, shape: TypeAdapter[T]) -> T:
     """Return the parsed response to a GET of `/v1/PATH`. Raises KubeError."""
-    request = f"GET /v1/{path} of Service {namespace}/{LINSTOR_SERVICE}"
+    path = f"/v1/{path}"
     try:
-        body = client.raw(f"/api/v1/namespaces/{namespace}/services/{LINSTOR_SERVICE}/proxy/v1/{path}")
-    except KubeError as error:
-        raise _without_the_response(error, request, namespace) from None
-    try:
-        return shape.validate_json(body)
+        return shape.validate_json(fetch(client, namespace, path))
     except ValidationError:
-        raise Malformed(request, "the response does not match version 1 of LINSTOR's API") from None
+        raise Malformed(describe(namespace, path), "the response does not match version 1 of LINSTOR's API") from None
+
+
+def fetch(client: Client, namespace: str, path: str) -> bytes:
+    """Return the body of the response to a GET. Raises KubeError."""
+    try:
+        return client.raw(f"/api/v1/namespaces/{namespace}/services/{LINSTOR_SERVICE}/proxy{path}")
+    except KubeError as error:
+        raise _without_the_response(error, describe(namespace, path), namespace) from None
+
+
+def describe(namespace: str, path: str) -> str:
+    return f"GET {path} of Service {namespace}/{LINSTOR_SERVICE}"
 
 
 def _without_the_response(error: KubeError, request: str, namespace: str) -> KubeError:
@@ -122,7 +165,8 @@ def _without_the_response(error: KubeError, request: str, namespace: str) -> Kub
     if status == "403":
         return Forbidden(f"{request}: HTTP 403: the account may not use the proxy of this Service")
     if status == "401" or status.startswith("3"):
-        return Unreachable(f"{request}: HTTP {status}: a controller that requires TLS or a token is not supported")
+        closed = "a token, REST/disable-http-metrics, or TLS without Piraeus's apiTLS is not supported"
+        return Unreachable(f"{request}: HTTP {status}: {closed}; see docs/storage.md#linstor")
     cause = f"HTTP {status}" if status else "no response"
     look = f"kubectl -n {namespace} get services,pods -l app.kubernetes.io/component=linstor-controller"
     return Unreachable(f"{request}: {cause}; in the workload cluster, run: {look}")

@@ -2,13 +2,12 @@
 
 from collections import defaultdict
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from pydantic import TypeAdapter
-
-from guards.checks.linstor import controller
-from guards.checks.linstor.controller import DefinitionRow, GroupRow, NodeRow, PoolRow, Properties, ResourceRow
+from guards.checks.linstor import controller, metrics
+from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, Properties, ResourceRow
+from guards.checks.linstor.declared import DRIVER
 from guards.checks.linstor.state import Node, Pool, Replica, Satellite, State, Volume
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
@@ -19,11 +18,6 @@ from guards.kube.ports import Object
 SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
 _NODE = Kind("Node", "", "nodes", ("v1",))
 _PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
-_DRIVER = "linstor.csi.linbit.com"
-
-_NODES, _POOLS, _GROUPS = TypeAdapter(list[NodeRow]), TypeAdapter(list[PoolRow]), TypeAdapter(list[GroupRow])
-_RESOURCES, _DEFINITIONS = TypeAdapter(list[ResourceRow]), TypeAdapter(list[DefinitionRow])
-_PROPERTIES = TypeAdapter(Properties)
 
 _ERROR = 0xC000_0000_0000_0000
 """The bits of `ret_code` that an error sets. A warning sets only the first."""
@@ -38,6 +32,7 @@ _WITHOUT_DISK = frozenset({"DISKLESS", "DRBD_DISKLESS", "TIE_BREAKER"})
 class _PersistentVolume:
     resource: str
     claim: str
+    storage_class: str
     evacuation_action: str | None
 
 
@@ -53,44 +48,60 @@ def read_state(client: Client, namespace: str) -> State:
     # Each object is read before those that it refers to, so that a new volume is either absent or complete.
     persistent = [volume for volume in client.list(_PERSISTENT_VOLUME, "", "", _persistent_volume) if volume]
     satellites = dict(client.list(SATELLITE, "", "", _satellite))
-    resources = controller.get(client, namespace, "view/resources", _RESOURCES)
-    definitions = controller.get(client, namespace, "resource-definitions", _DEFINITIONS)
-    groups = {group.name: group for group in controller.get(client, namespace, "resource-groups", _GROUPS)}
-    defaults = controller.get(client, namespace, "controller/properties", _PROPERTIES)
-    pools = controller.get(client, namespace, "view/storage-pools", _POOLS)
-    node_rows = controller.get(client, namespace, "nodes", _NODES)
-    if not node_rows:  # LINSTOR answers a request that it denies with an empty list
+    from_metrics = any(satellite.api_tls for satellite in satellites.values())
+    if from_metrics:
+        listing = metrics.listing(client, namespace, {user.resource: user.storage_class for user in persistent})
+    else:
+        listing = controller.listing(client, namespace)
+    if not listing.nodes:  # LINSTOR answers a request that it denies with an empty list
         raise Unreachable(f"LINSTOR in {namespace} lists no node: it is not set up, or denies access")
     known = dict(client.list(_NODE, "", "", _kubernetes_node))
-    nodes = {row.name: _node(row, pools, satellites.get(row.name), known.get(row.name)) for row in node_rows}
+    nodes = {
+        row.name: _node(row, listing.pools, satellites.get(row.name), known.get(row.name)) for row in listing.nodes
+    }
+    volumes = _volumes(listing, nodes, persistent)
+    if from_metrics:
+        volumes = [_as_far_as_metrics_show(volume, listing) for volume in volumes]
+    delay = _period(listing.defaults.balancing_interval) + _period(listing.defaults.balancing_grace)
+    return State(namespace, nodes, tuple(volumes), delay, from_metrics)
 
+
+def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_PersistentVolume]) -> list[Volume]:
     rows_of: dict[str, list[ResourceRow]] = defaultdict(list)
-    defined = {definition.name for definition in definitions}
-    for row in resources:
+    defined = {definition.name for definition in listing.definitions}
+    for row in listing.resources:
         if row.name not in defined or row.node_name not in nodes:
             raise _changed(f"resource {row.name} on {row.node_name}")
         rows_of[row.name].append(row)
     # DRBD knows a peer by its host name, which need not be the name of its node.
-    by_host_name = {(row.uname or row.name).lower(): row.name for row in node_rows}
+    by_host_name = {(row.uname or row.name).lower(): row.name for row in listing.nodes}
 
     users: dict[str, list[_PersistentVolume]] = defaultdict(list)
     for user in persistent:
         users[user.resource].append(user)
     volumes = []
-    for definition in definitions:
+    for definition in listing.definitions:
         rows = rows_of[definition.name]
         if "DELETE" in definition.flags:  # its deletion waits for a dead node, and must not hold that node's repair
             users.pop(definition.name, None)
             continue
         if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
             continue
-        if (group := groups.get(definition.resource_group_name)) is None:
+        if (group := listing.group_of[definition.name]) is None:
             raise _changed(f"resource {definition.name}")
         replicas = tuple(_replica(row, rows, nodes[row.node_name], by_host_name) for row in rows)
-        volumes.append(_volume(definition, group, defaults, users.pop(definition.name, []), replicas))
+        volumes.append(_volume(definition, group, listing.defaults, users.pop(definition.name, []), replicas))
     volumes += [_without_replicas(user) for user, *_ in users.values()]
-    delay = _period(defaults.balancing_interval) + _period(defaults.balancing_grace)
-    return State(namespace, nodes, tuple(sorted(volumes, key=lambda volume: volume.name)), delay)
+    return sorted(volumes, key=lambda volume: volume.name)
+
+
+def _as_far_as_metrics_show(volume: Volume, listing: Listing) -> Volume:
+    """The metrics have no connections, so the replicas on online nodes count as connected. Each run warns of that."""
+    online = frozenset(replica.node.name for replica in volume.replicas if replica.node.online)
+    replicas = tuple(replace(replica, peers=online) if replica.node.online else replica for replica in volume.replicas)
+    group = listing.group_of.get(volume.resource)
+    has_count = group is not None and group.place_count is not None
+    return replace(volume, replicas=replicas, count_unknown=volume.replicated and not has_count)
 
 
 def _changed(subject: str) -> Unreachable:
@@ -99,25 +110,27 @@ def _changed(subject: str) -> Unreachable:
 
 def _persistent_volume(item: Object) -> _PersistentVolume | None:
     """Return a PersistentVolume of LINSTOR in any phase, because a Released one still has its data."""
-    if text(item, "spec", "csi", "driver") != _DRIVER:
+    if text(item, "spec", "csi", "driver") != DRIVER:
         return None
     claim = text(item, "spec", "claimRef", "name")
     return _PersistentVolume(
         resource=required(item, "spec", "csi", "volumeHandle").partition("/")[0],  # it may end in /NUMBER
         claim=claim and f"{text(item, 'spec', 'claimRef', 'namespace')}/{claim}",
+        storage_class=text(item, "spec", "storageClassName"),
         evacuation_action=annotation(item, controller.EVACUATION_ACTION),
     )
 
 
 def _satellite(item: Object) -> tuple[str, Satellite]:
     name = required(item, "metadata", "name")
-    if at(item, "spec", "clusterRef", "externalController") or text(item, "spec", "clusterRef", "clientSecretName"):
+    if at(item, "spec", "clusterRef", "externalController"):
         raise NotServed(
-            f"LinstorSatellite {name} uses an external controller or API TLS, which the entry does not support; "
+            f"LinstorSatellite {name} uses an external controller, which the entry does not support; "
             "see docs/storage.md#linstor"
         )
     pools = items(item, "spec", "storagePools")
     return name, Satellite(
+        api_tls=bool(text(item, "spec", "clusterRef", "clientSecretName")),
         policy=text(item, "spec", "deletionPolicy") or "Retain",
         pools=frozenset(text(pool, "name") for pool in pools),
         pools_with_devices=frozenset(text(pool, "name") for pool in pools if texts(pool, "source", "hostDevices")),

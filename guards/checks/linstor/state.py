@@ -29,6 +29,8 @@ class Pool:
 class Satellite:
     """A LinstorSatellite: what Piraeus does when its Node is deleted, and what it sets up on a new one."""
 
+    api_tls: bool
+    """Whether its controller's API needs a client certificate."""
     policy: str
     pools: frozenset[str]
     pools_with_devices: frozenset[str]
@@ -104,6 +106,8 @@ class Volume:
     """Whether LINSTOR replaces a replica that it has lost."""
     forces_sync: bool
     deleted_by_evacuation: bool
+    count_unknown: bool = False
+    """Whether nothing tells how many replicas it should have. `wanted` is then 1."""
 
     @property
     def name(self) -> str:
@@ -146,6 +150,8 @@ class State:
     volumes: tuple[Volume, ...]
     balancing_delay: int
     """The longest time in seconds until balancing replaces a lost replica, unless another one is created meanwhile."""
+    from_metrics: bool = False
+    """Whether the API is closed, so that this comes from the metrics and the StorageClasses."""
 
     def command(self, arguments: str) -> str:
         """Return the command that runs LINSTOR's client in the workload cluster."""

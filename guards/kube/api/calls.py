@@ -195,6 +195,7 @@ class Calls:
         return self.connection.server.rstrip("/") + path
 
     def _headers(self) -> dict[str, str]:
-        headers = {"Accept": "application/json", "User-Agent": _USER_AGENT, "Content-Type": "application/json"}
+        # As in client-go. Without the wildcard, a Service behind the proxy refuses to answer in plain text.
+        headers = {"Accept": "application/json, */*", "User-Agent": _USER_AGENT, "Content-Type": "application/json"}
         credential = self.connection.authorization()
         return headers | ({"Authorization": credential} if credential else {})

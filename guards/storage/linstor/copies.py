@@ -16,7 +16,7 @@ _NOT_RESTORABLE = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNECT"}
 
 def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace)
-    listed = controller.get(reader, entry.namespace, "view/snapshots", _SNAPSHOTS)
+    listed = [] if state.from_metrics else controller.get(reader, entry.namespace, "view/snapshots", _SNAPSHOTS)
     snapshots = [snapshot for snapshot in listed if _NOT_RESTORABLE.isdisjoint(snapshot.flags)]
     last = (*holds.volumes(state), *holds.snapshots(state, snapshots), *setup.obstacles(state, entry.disks))
     degraded = [volume for volume in state.volumes if shortage(volume)]

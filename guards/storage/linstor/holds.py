@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from guards.checks.linstor.controller import EVACUATION_ACTION, SnapshotRow
 from guards.checks.linstor.state import Replica, State, Volume
-from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.remedies import Remedy, Step, inspection, safe
 from guards.storage.copies import LastCopy
 
 TIME_TO_CONNECT = timedelta(minutes=5)
@@ -42,6 +42,14 @@ def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
 
 def look_at(state: State, volume: Volume) -> Remedy:
     return inspection(f"look at the replicas of {volume}", state.command(f"resource list -r {volume.resource}"))
+
+
+def raise_count(state: State, volume: Volume, count: int) -> Remedy:
+    first = []
+    if state.from_metrics:  # a run cannot see the group's count, and the parameters of a class are immutable
+        first.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
+    raising = state.command(f"resource-group modify {volume.group} --place-count {count}")
+    return safe(f"give the volumes of resource group {volume.group} {count} replicas", raising, *first)
 
 
 def _has_another_copy(volume: Volume, replica: Replica) -> bool:
@@ -103,11 +111,9 @@ def _hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:
         fix = safe(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
         return LastCopy(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", (fix,))
     text = f"{volume} has no up-to-date, connected copy on another Node"
-    if len(volume.disks) > 1 or volume.wanted > 1:
+    if len(volume.disks) > 1 or volume.wanted > 1 or volume.count_unknown:
         return LastCopy(node.name, volume.name, text, (look_at(state, volume),))
-    raising = state.command(f"resource-group modify {volume.group} --place-count 2")
-    fix = safe(f"give the volumes of resource group {volume.group} a second replica", raising)
-    return LastCopy(node.name, volume.name, text, (fix,))
+    return LastCopy(node.name, volume.name, text, (raise_count(state, volume, 2),))
 
 
 def _unknown_place(state: State, volume: Volume) -> Iterator[LastCopy]:

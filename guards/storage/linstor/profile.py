@@ -7,8 +7,8 @@ from guards.shared.workload_access import KUBECONFIGS, Grant
 from guards.storage.profile import Profile, Step
 
 _SECRETS = (
-    "it cannot change LINSTOR, but can read all of its API, which includes DRBD's shared secrets and a dump of "
-    "LINSTOR's database"
+    "it cannot change LINSTOR, but without apiTLS it can read all of its API, which includes DRBD's shared secrets "
+    "and a dump of LINSTOR's database"
 )
 
 
@@ -24,6 +24,9 @@ def profile(entry: Entry) -> Profile:
             Grant("", ("services/proxy",), ("get",), entry.namespace, (LINSTOR_SERVICE,), amounts_to_admin=_SECRETS),
             Grant("piraeus.io", ("linstorsatellites",), ("list",)),
             Grant("", ("nodes", "persistentvolumes"), ("list",)),
+            # Only `apiTLS` needs these two.
+            Grant("storage.k8s.io", ("storageclasses",), ("list",), advisory=True),
+            Grant("piraeus.io", ("linstorclusters",), ("list",), advisory=True),
         ),
         manual="check that `linstor storage-pool list` shows the old Node's pools on the successor, and that "
         "`linstor node list` shows no offline node",

@@ -7,10 +7,11 @@ from datetime import timedelta
 
 from guards.checks.linstor.state import Node, Replica, Satellite, State, Volume
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, inspection, safe
+from guards.shared.remedies import Remedy, Step, inspection, safe
 from guards.shared.resources import LINSTOR_SATELLITES
 from guards.shared.storage import Disks
 from guards.storage.copies import LastCopy
+from guards.storage.linstor.holds import look_at, raise_count
 
 EVACUATION_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/linstor-wait-for-complete-evacuation"
 """The annotation by which Piraeus keeps a Machine until its Node is empty."""
@@ -25,19 +26,25 @@ def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
     moved: dict[str, Counter[tuple[str, str]]] = defaultdict(Counter)  # by the node that is evacuated
     for volume in state.volumes:
         for replica in volume.disks:
-            if _policy(replica.node) == "Delete":
+            if volume.count_unknown:
+                yield _unknown_count(state, volume, replica)
+            elif _policy(replica.node) == "Delete":
                 yield from _not_rebuilt(state, volume, replica)
-            if _policy(replica.node) == "Evacuate":
+            elif _policy(replica.node) == "Evacuate":
                 yield from _not_evacuated(state, volume, replica, moved[replica.node.name])
 
 
 def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
     """Yield the name and the text of each risk that holds nothing."""
+    if state.from_metrics:
+        unseen = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
+        yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unseen}"
     policies = {_policy(node) for node in state.nodes.values() if node.pools and node.in_kubernetes}
     if "Retain" in policies:
         yield "linstor/node-names", "with deletionPolicy Retain, each successor must get its predecessor's Node name"
     if "Delete" in policies:
-        text = "with deletionPolicy Delete, Piraeus drops a Node's replicas whenever it is deleted, also outside a run"
+        causes = "is deleted, gets a NoExecute taint that is not tolerated, or leaves the satellites' node selector"
+        text = f"with deletionPolicy Delete, Piraeus drops the replicas of a Node that {causes}, also outside a run"
         yield "linstor/deleted-nodes", text
     # With that policy, only balancing replaces a dropped replica.
     if "Delete" in policies and state.balancing_delay > LONG_DELAY:
@@ -104,6 +111,13 @@ def _registered_anew(node: Node, satellite: Satellite, disks: Disks) -> Iterator
         yield replace(_setup(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
 
 
+def _unknown_count(state: State, volume: Volume, replica: Replica) -> LastCopy:
+    text = f"no StorageClass gives the placementCount of {volume}, so a run cannot tell when it is rebuilt"
+    fix = safe(f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList")
+    remedies = [fix] if volume.claim else []  # a resource that was made by hand has no class
+    return _setup(replica.node, volume.name, text, look_at(state, volume), *remedies)
+
+
 def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
     """After `node lost`, only balancing adds a replica, and only up to the group's count."""
     if not volume.replicated:  # `last-copy` holds it
@@ -112,11 +126,14 @@ def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[Las
     if not volume.balanced:
         text = f"BalanceResourcesEnabled is false for {volume}, so nothing would replace its replica"
         enable = state.command(f"resource-definition set-property {volume.resource} BalanceResourcesEnabled true")
-        yield _setup(replica.node, volume.name, text, safe(f"turn balancing on for {volume}", enable))
+        fix = safe(f"turn balancing on for {volume}", enable)
+        if state.from_metrics:  # a run would not see the command's effect
+            declare = Step(f"remove that property from the LinstorCluster and the StorageClass of {volume}")
+            fix = safe(fix.text, enable, declare)
+        yield _setup(replica.node, volume.name, text, fix)
     elif len(lasting) > volume.wanted:  # manual placement does not set the count
         text = f"{volume} has {len(lasting)} replicas, but LINSTOR would rebuild only the {volume.wanted} of its group"
-        raising = state.command(f"resource-group modify {volume.group} --place-count {len(lasting)}")
-        fix = safe(f"raise the count of resource group {volume.group}", raising)
+        fix = raise_count(state, volume, len(lasting))
         yield _setup(replica.node, volume.name, text, fix, safe(f"wait until balancing has trimmed {volume}"))
 
 

@@ -19,7 +19,7 @@ from tests.support.plan.live import Live
 from tests.support.probes.served import ProbingWithHooks
 from tests.support.rollouts.harness import CP
 from tests.support.status.world import parameters, reader
-from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, diskless
+from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, Pool, diskless
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
 from workflows.live.mode import Mode
 from workflows.plan.ahead import look_ahead
@@ -56,6 +56,7 @@ class OnLinstor(ProbingWithHooks):
         self.linstor, self.client = api.linstor, api.reader
         self.fewest_copies = 2
         self.successors_have_disks = True
+        self.pools_with_disks = ("w",)
         self.seconds_of[AFTER] = 30
         self._health: dict[str, bool] = {}
         self.checks = dict.fromkeys(checks_in(WIPED), self._is_healthy)
@@ -83,7 +84,7 @@ class OnLinstor(ProbingWithHooks):
     def _follow_the_nodes(self) -> None:
         present = {machine.node.name for machine in self.machines() if machine.node}
         for name in sorted(present - self.linstor.nodes.keys()):
-            self.linstor.join(name, with_disks=name.startswith("w") and self.successors_have_disks)
+            self.linstor.join(name, with_disks=name.startswith(self.pools_with_disks) and self.successors_have_disks)
         for name in [name for name, node in self.linstor.nodes.items() if node.in_kubernetes and name not in present]:
             self.linstor.wipe(name)
             self.linstor.leave(name)
@@ -112,6 +113,29 @@ def test_every_machine_is_replaced_and_no_volume_loses_its_last_copy(api):
     assert {len(api.linstor.copies(name)) for name in api.linstor.volumes} == {2}
     assert lab.urgent == []
     assert {method for method, _, _ in api.requests} == {"GET"}
+
+
+def test_api_tls_with_replicas_on_the_control_plane_keeps_every_volume(api):
+    api.linstor.require_tls()
+    for number, name in enumerate(CP):
+        api.linstor.nodes[name].pools["data"] = Pool()
+        api.linstor.volume(f"on-{name}", name, CP[number - 1])
+    lab = OnLinstor(api, "cp", "w")
+    lab.pools_with_disks = ("cp", "w")
+    lab.roll().succeeded()
+    assert lab.removed == CP + WORKERS
+    assert lab.fewest_copies == 1
+    assert {len(api.linstor.copies(name)) for name in api.linstor.volumes} == {2}
+    assert lab.urgent == []
+
+
+@pytest.mark.parametrize(("waive", "removed"), [("", []), ("storage-setup/apps/data-0", ["w-1"])])
+def test_unknown_count_holds_a_worker_until_it_is_waived(api, waive, removed):
+    api.linstor.require_tls()
+    api.linstor.volumes["data-0"].has_class = False
+    lab = OnLinstor(api, "w")
+    lab.roll(300, waive=waive)
+    assert lab.removed == removed
 
 
 def test_the_same_rollout_without_the_entry_loses_data(api):

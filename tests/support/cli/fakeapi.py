@@ -111,9 +111,12 @@ def _handler(api: FakeApi) -> type[BaseHTTPRequestHandler]:
             self._send(*api.answer("POST", self.path, body))
 
         def _send(self, code: int, document: Any) -> None:
-            data = json.dumps(document).encode()
-            self.send_response(code)
-            self.send_header("Content-Type", "application/json")
+            """Send bytes as plain text, if the client accepts that, and anything else as JSON."""
+            is_text = isinstance(document, bytes)
+            data = document if is_text else json.dumps(document).encode()
+            is_refused = is_text and "*/*" not in self.headers.get("Accept", "*/*")
+            self.send_response(406 if is_refused else code)
+            self.send_header("Content-Type", "text/plain" if is_text else "application/json")
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
             self.wfile.write(data)

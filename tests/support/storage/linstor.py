@@ -88,6 +88,9 @@ class Volume:
     snapshots: dict[str, list[str]] = field(default_factory=dict)
     """The nodes of each snapshot."""
     defined: bool = True
+    has_class: bool = True
+    parameters: dict[str, str] | None = None
+    """Those of its StorageClass, if they are not the ones that would create its group."""
 
     @property
     def disks(self) -> dict[str, Replica]:
@@ -114,6 +117,10 @@ class Linstor:
     def copies(self, name: str) -> list[str]:
         """Return the nodes that really have a volume's data."""
         return [node for node, replica in self.volumes[name].replicas.items() if replica.has_data]
+
+    def require_tls(self) -> None:
+        """Set `apiTLS` in the LinstorCluster."""
+        self.cluster_ref["clientSecretName"] = "linstor-client-tls"
 
     # What happens
 
@@ -295,6 +302,23 @@ class Linstor:
             objects.append(head | {"spec": spec})
         return objects
 
+    def clusters(self) -> list[Json]:
+        properties = [{"name": name, "value": value} for name, value in self.props.items()]
+        head = {"apiVersion": "piraeus.io/v1", "kind": "LinstorCluster", "metadata": {"name": "linstorcluster"}}
+        return [head | {"spec": _unless_empty(properties=properties)}]
+
+    def storage_classes(self) -> list[Json]:
+        objects = []
+        for name, volume in self.volumes.items():
+            parameters = {f"property.linstor.csi.linbit.com/{key}": value for key, value in volume.group_props.items()}
+            parameters["linstor.csi.linbit.com/placementCount"] = str(volume.place_count)
+            parameters["linstor.csi.linbit.com/storagePool"] = " ".join(volume.group_pools)
+            parameters["linstor.csi.linbit.com/layerList"] = "DRBD STORAGE" if volume.drbd else "STORAGE"
+            item = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": f"class-{name}"}}
+            item |= _unless_empty(parameters=parameters if volume.parameters is None else volume.parameters)
+            objects += [item | {"provisioner": "linstor.csi.linbit.com"}] if volume.has_class else []
+        return objects
+
     def persistent_volumes(self) -> list[Json]:
         objects = []
         for name, volume in self.volumes.items():
@@ -302,6 +326,7 @@ class Linstor:
                 "capacity": {"storage": "1Gi"},
                 "accessModes": ["ReadWriteOnce"],
                 "csi": {"driver": "linstor.csi.linbit.com", "volumeHandle": f"pvc-{name}{volume.handle_suffix}"},
+                "storageClassName": f"class-{name}",
                 "claimRef": {"namespace": "apps", "name": name},
             }
             metadata = {"name": f"pvc-{name}", "annotations": volume.annotations}

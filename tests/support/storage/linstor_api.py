@@ -17,6 +17,7 @@ from guards.storage.steps import Call, system_of
 from tests.support.cli.fakeapi import FakeApi, not_found, status
 from tests.support.storage.grants import is_granted
 from tests.support.storage.linstor import NAMESPACE, Json, Linstor
+from tests.support.storage.linstor_metrics import metrics
 
 WIPED = Entry(StorageKind.LINSTOR, Disks.WIPED, NAMESPACE)
 KEPT = Entry(StorageKind.LINSTOR, Disks.KEPT, NAMESPACE)
@@ -48,27 +49,37 @@ class LinstorApi(FakeApi):
             return 201, body | {"status": {"allowed": self._review(body["spec"]["resourceAttributes"])}}
         if method != "GET":
             return status(405, "the stand-in only reads")
-        if bare.startswith("/v1/"):
-            return self.linstor.get(bare)
+        if bare.startswith(("/v1/", "/metrics")):
+            return self._controller(bare)
         if bare.startswith(PROXY):
             if not self._may("get", "", "services/proxy", NAMESPACE, "linstor-controller:3370"):
                 return status(403, "services/proxy is forbidden")
-            return self.linstor.get(bare.removeprefix(PROXY))
+            return self._controller(bare.removeprefix(PROXY))
         return self._objects(bare)
 
+    def _controller(self, path: str) -> tuple[int, Any]:
+        if path == "/metrics":
+            return 200, metrics(self.linstor)
+        if "clientSecretName" in self.linstor.cluster_ref:
+            return 302, ""
+        return self.linstor.get(path)
+
     def _objects(self, path: str) -> tuple[int, Any]:
-        if path == "/apis/piraeus.io":
+        if path in ("/apis/piraeus.io", "/apis/storage.k8s.io"):
             return 200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1"}]}
         lists = {
             "/api/v1/nodes": ("", "Node", self.linstor.kubernetes_nodes),
             "/api/v1/persistentvolumes": ("", "PersistentVolume", self.linstor.persistent_volumes),
             "/apis/piraeus.io/v1/linstorsatellites": ("piraeus.io", "LinstorSatellite", self.linstor.satellites),
+            "/apis/piraeus.io/v1/linstorclusters": ("piraeus.io", "LinstorCluster", self.linstor.clusters),
+            "/apis/storage.k8s.io/v1/storageclasses": ("storage.k8s.io", "StorageClass", self.linstor.storage_classes),
         }
         parent, _, name = path.rpartition("/")
         if path not in lists and parent not in lists:
             return not_found(name)
         group, kind, objects = lists.get(path) or lists[parent]
-        if not self._may("list" if path in lists else "get", group, f"{kind.lower()}s"):
+        verb, resource = ("list", name) if path in lists else ("get", parent.rpartition("/")[2])
+        if not self._may(verb, group, resource):
             return status(403, f"{kind} is forbidden")
         items = [_stored(item) for item in objects()]
         if path in lists:

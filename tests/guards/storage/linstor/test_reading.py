@@ -64,11 +64,8 @@ def test_controller_that_wants_tls_or_a_token_is_unsupported(api, client, code):
     assert "not supported" in str(failure(client))
 
 
-@pytest.mark.parametrize(
-    "field", [{"clientSecretName": "tls"}, {"externalController": {"url": "http://other.invalid"}}]
-)
-def test_satellite_of_another_controller_or_with_tls_is_unsupported(linstor, client, field):
-    linstor.cluster_ref |= field
+def test_satellite_of_another_controller_is_unsupported(linstor, client):
+    linstor.cluster_ref["externalController"] = {"url": "http://other.invalid"}
     assert "does not support" in str(failure(client))
 
 

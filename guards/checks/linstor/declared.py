@@ -1,0 +1,76 @@
+"""LINSTOR's settings as Kubernetes objects declare them, for a controller whose API is closed.
+
+The CSI driver copies a StorageClass into a resource group, and Piraeus copies the LinstorCluster's properties to the
+controller. A change that was made in LINSTOR itself does not show here.
+"""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from guards.checks.linstor.controller import Properties
+from guards.kube.access import Kind
+from guards.kube.api.client import Client
+from guards.kube.fields import items, required, strings, text
+from guards.kube.ports import Object
+
+DRIVER = "linstor.csi.linbit.com"
+_STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
+_CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
+_COUNT = re.compile(r"[1-9][0-9]?")
+
+
+@dataclass(frozen=True, slots=True)
+class StorageClass:
+    """What a StorageClass asks for. The defaults stand for one that is unknown."""
+
+    count: int | None = None
+    uses_drbd: bool = True
+    pools: tuple[str, ...] = ()
+    properties: Mapping[str, str] = field(default_factory=dict)
+
+
+def storage_classes(client: Client) -> dict[str, StorageClass]:
+    """Return the StorageClasses by name. Raises KubeError."""
+    return dict(client.list(_STORAGE_CLASS, "", "", _storage_class))
+
+
+def controller_properties(client: Client) -> Properties:
+    """Raises KubeError."""
+    properties = {}
+    for rows in client.list(_CLUSTER, "", "", lambda cluster: list(items(cluster, "spec", "properties"))):
+        for row in rows:
+            properties[text(row, "name")] = text(row, "value")
+    return Properties.model_validate(properties)
+
+
+def _storage_class(item: Object) -> tuple[str, StorageClass]:
+    name = required(item, "metadata", "name")
+    if text(item, "provisioner") != DRIVER:
+        return name, StorageClass()
+    parameters, properties, counts = {}, {}, set()
+    for key, value in strings(item, "parameters").items():
+        if key.startswith((f"property.{DRIVER}/", "DrbdOptions/")):
+            properties[key.removeprefix(f"property.{DRIVER}/")] = value
+            continue
+        parameter = key.removeprefix(f"{DRIVER}/").lower()  # the driver needs no prefix, and ignores the case
+        parameters[parameter] = value
+        if parameter in ("placementcount", "autoplace"):
+            counts.add(value or "1")
+    return name, StorageClass(
+        count=_count(counts, parameters),
+        uses_drbd="drbd" in parameters.get("layerlist", "drbd").lower().split(),
+        pools=tuple(parameters.get("storagepool", "").split()),
+        properties=properties,
+    )
+
+
+def _count(counts: set[str], parameters: Mapping[str, str]) -> int | None:
+    if "nodelist" in parameters or "clientlist" in parameters:  # manual placement ignores the count
+        return None
+    if not counts:  # the driver's default is one, but a named group may have been given its count by hand
+        return None if "resourcegroup" in parameters else 1
+    count, *others = counts
+    if others or not _COUNT.fullmatch(count):  # of two spellings, the driver takes either
+        return None
+    return int(count)

@@ -1,0 +1,157 @@
+"""Translate the controller's metrics into the rows of its REST API.
+
+With `apiTLS`, the API needs a client certificate, which the API server's proxy cannot present. `/metrics` stays on
+plain HTTP. It has no flags, connections, snapshots or settings.
+
+LINSTOR documents the names of these metrics, apart from that of the groups, and its HELP lines give the states. The
+labels are those of 1.26 to 1.33.
+"""
+
+import math
+import re
+from collections import defaultdict
+from collections.abc import Mapping
+
+from guards.checks.linstor import controller, declared
+from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, ResourceRow
+from guards.checks.linstor.declared import StorageClass
+from guards.kube.api.client import Client
+from guards.kube.errors import Malformed
+
+_PATH = "/metrics?error_reports=false"
+"""Counting the error reports would wait up to ten seconds for a satellite."""
+_SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
+_LABEL = re.compile(r'(\w+)="([^"]*)"')
+_ONLINE = 2
+_DISKLESS_BY_DESIGN = 4
+_DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsistent", 90: "Diskless"}
+"""90 is a replica that has lost its disk. LINSTOR reports Outdated as unknown."""
+
+_Samples = Mapping[str, list[tuple[dict[str, str], float]]]
+"""The labels and the value of each sample, by metric."""
+
+
+def listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> Listing:
+    """`class_names` has the StorageClass of each resource that has a PersistentVolume. Raises KubeError."""
+    classes = declared.storage_classes(client)
+    class_of: dict[str, StorageClass] = defaultdict(StorageClass)
+    for resource, name in class_names.items():
+        class_of[resource] = classes.get(name, StorageClass())
+    defaults = declared.controller_properties(client)
+    body = controller.fetch(client, namespace, _PATH)
+    try:
+        samples = _parse(body.decode())
+        pools = _pools(samples)
+        resources = _resources(samples, pools, class_of)
+        groups = _groups(samples, resources, class_of)
+        return Listing(
+            nodes=_nodes(samples),
+            pools=pools,
+            resources=resources,
+            definitions=[DefinitionRow(name=name, resource_group_name=group.name) for name, group in groups.items()],
+            group_of=groups,
+            defaults=defaults,
+        )
+    except (KeyError, ValueError):  # the error would quote the response
+        request = controller.describe(namespace, _PATH)
+        raise Malformed(request, "the response does not match LINSTOR's metrics") from None
+
+
+def _parse(body: str) -> _Samples:
+    samples: _Samples = defaultdict(list)
+    for line in body.splitlines():
+        if not line.startswith("linstor_"):  # a comment, or a metric of the JVM
+            continue
+        if (match := _SAMPLE.fullmatch(line)) is None:
+            raise ValueError("not a sample")
+        metric, labels, value = match.groups("")
+        samples[metric].append((dict(_LABEL.findall(labels)), float(value)))
+    return samples
+
+
+def _values(samples: _Samples, metric: str, *keys: str) -> dict[tuple[str, ...], float]:
+    """Return a metric's values by these labels."""
+    values = {}
+    for labels, value in samples[metric]:
+        values[tuple(labels[key] for key in keys)] = value
+    return values
+
+
+def _kib(size: float | None) -> int | None:
+    return int(size) // 1024 if size is not None and math.isfinite(size) else None  # an unknown size is NaN
+
+
+def _nodes(samples: _Samples) -> list[NodeRow]:
+    rows = []
+    for (name,), state in _values(samples, "linstor_node_state", "node").items():
+        rows.append(NodeRow.model_validate({"name": name, "connection_status": "ONLINE" if state == _ONLINE else ""}))
+    return rows
+
+
+def _pools(samples: _Samples) -> list[PoolRow]:
+    keys = "node", "storage_pool", "driver"
+    free = _values(samples, "linstor_storage_pool_capacity_free_bytes", *keys)
+    errors = _values(samples, "linstor_storage_pool_error_count", *keys)
+    rows = []
+    for key, total in _values(samples, "linstor_storage_pool_capacity_total_bytes", *keys).items():
+        node, name, driver = key
+        row = PoolRow(
+            storage_pool_name=name,
+            node_name=node,
+            provider_kind=driver,
+            total_capacity=None if errors.get(key) else _kib(total),  # a pool without capacity is not usable
+            free_capacity=_kib(free.get(key)),
+        )
+        rows.append(row)
+    return rows
+
+
+def _resources(samples: _Samples, pools: list[PoolRow], class_of: Mapping[str, StorageClass]) -> list[ResourceRow]:
+    keys = "resource", "node", "volume", "storage_pool"
+    allocated = _values(samples, "linstor_volume_allocated_size_bytes", *keys)
+    diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
+    volumes_of = defaultdict(list)
+    with_disk = set()
+    for key, state in _values(samples, "linstor_volume_state", *keys).items():
+        resource, node, number, pool = key
+        volume = {
+            "volume_number": int(number),
+            "storage_pool_name": pool,
+            "allocated_size_kib": _kib(allocated.get(key)),
+            "state": {"disk_state": _DISK_STATES.get(state)},
+        }
+        volumes_of[resource, node].append(volume)
+        # A node that is offline reports no state, so only the pool shows that it has a client or a tie-breaker.
+        if state != _DISKLESS_BY_DESIGN and (node, pool) not in diskless_pools:
+            with_disk.add((resource, node))
+
+    rows = []
+    for (resource, node), volumes in volumes_of.items():
+        row = {
+            "name": resource,
+            "node_name": node,
+            "flags": [] if (resource, node) in with_disk else ["DISKLESS"],
+            "volumes": volumes,
+            "layer_object": {"type": "DRBD" if class_of[resource].uses_drbd else "STORAGE"},
+        }
+        rows.append(ResourceRow.model_validate(row))
+    return rows
+
+
+def _groups(
+    samples: _Samples, resources: list[ResourceRow], class_of: Mapping[str, StorageClass]
+) -> dict[str, GroupRow]:
+    """Return the group of each resource, with the settings of its StorageClass."""
+    names = {}
+    for labels, _ in samples["linstor_resource_definition_resource_count"]:
+        names[labels["name"]] = labels["resource_group"]
+    groups = {}
+    for resource in resources:
+        storage_class = class_of[resource.name]
+        row = {
+            "name": names.get(resource.name, "GROUP"),  # only the commands in messages need it
+            "props": storage_class.properties,
+            "select_filter": {"place_count": storage_class.count, "storage_pool_list": list(storage_class.pools)},
+        }
+        groups[resource.name] = GroupRow.model_validate(row)
+    return groups
