@@ -29,15 +29,20 @@ SNAPSHOT = Container(  # the Secret `etcd-backup` holds `config`, a talosconfig 
 
 @script()
 def ceph_is_healthy(machine: str) -> None:
+    from time import sleep  # noqa: TID251 - a hook runs in real time
     from urllib.request import urlopen
 
-    with urlopen("http://rook-ceph-mgr.rook-ceph:9283/metrics", timeout=10) as metrics:
-        if b"\nceph_health_status 0" not in metrics.read():
-            raise SystemExit(f"Ceph is not healthy after the replacement of {machine}")
+    while True:  # until the hook's timeout. The URL must be reachable from the management cluster.
+        with urlopen("http://ceph-mgr.example.org:9283/metrics", timeout=10) as metrics:
+            if b"\nceph_health_status 0" in metrics.read():
+                return
+        print(f"Ceph is not yet healthy after the replacement of {machine}")
+        sleep(30)
 
 
 def with_own_steps(site: Site) -> Site:
-    storage = Hook(name="own-storage", python=ceph_is_healthy, timeout="1m", retries=10)
+    # With a `storage` entry, Ceph recovers only after the storage step, so this hook must follow that step.
+    storage = Hook(name="own-storage", python=ceph_is_healthy, timeout="2h", after_storage=True)
     return site.with_hooks(before_rollout=[SNAPSHOT], after_machine=[storage])
 
 

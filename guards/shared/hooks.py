@@ -42,8 +42,7 @@ VALUES = {
     "successor": "`afterMachine`: the new Machine. It equals `machine` after an in-place update, and is empty after a "
     "scale-down.",
     "successor_node": "`afterMachine`: the successor's Node.",
-    "prepared": "`afterMachine`: what the `beforeMachine` hook of the same name returned; without one, the result of "
-    "the pool's only `beforeMachine` hook. It is empty if the pool has several.",
+    "prepared": "`afterMachine`: the result of the matching `beforeMachine` hook.",
     "outcome": "`afterRollout`: `succeeded`, `failed`, `stopped` or `superseded`.",
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
@@ -80,10 +79,19 @@ def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
 def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
     """Return the names of this phase's hooks that apply to any of `pools` (`control-plane` or `workers/NAME`).
 
-    `text` is the run parameter `hooks`.
+    `text` is the run parameter `hooks`. The names are in the order in which they run. A pool's hooks follow those of
+    all pools, unless its list repeats one of those after them, such as a storage step.
     """
     known = parse_hooks(text)
-    return tuple(dict.fromkeys(name for key in ("", *pools) for name in known.get(key, {}).get(phase, ())))
+    ordered: list[str] = []
+    for key in ("", *pools):
+        place = len(ordered)
+        for name in reversed(known.get(key, {}).get(phase, ())):
+            if name in ordered:
+                place = ordered.index(name)
+            else:
+                ordered.insert(place, name)
+    return tuple(ordered)
 
 
 def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mapping[str, str]] | None = None) -> str:

@@ -43,7 +43,8 @@ def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifes
     account = DRILLER if drill else RUNNER
     trials, pods = [trial for trial, _, _ in tried], [template for _, _, template in tried if template]
     called = [t.name for t in trials if t.method is Method.CALLED and t.name.startswith(Phase.BEFORE_MACHINE.template)]
-    tasks = [_task(trial, hook, template, called) for trial, hook, template in tried if template]
+    steps_after = [t.name for t in trials if t.method is Method.STORAGE and _is_after_machine(t)]
+    tasks = [_task(trial, hook, template, called, steps_after) for trial, hook, template in tried if template]
     if reference := talosctl.image(site):
         trials.append(sidecar := Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST))
         pods.append(_named(sidecar, _of_the_sidecar(site, reference, account)))
@@ -91,9 +92,14 @@ def _named(trial: Trial, template: Manifest) -> Manifest:
     }
 
 
-def _task(trial: Trial, hook: Hook, template: Manifest, before: list[str]) -> Manifest:
+def _is_after_machine(trial: Trial) -> bool:
+    return trial.name.startswith(Phase.AFTER_MACHINE.template)
+
+
+def _task(trial: Trial, hook: Hook, template: Manifest, before: list[str], storage_steps: list[str]) -> Manifest:
     """Return a trial's task. An `afterMachine` hook that is called gets the result of one of those in `before`."""
-    if not (before and trial.method is Method.CALLED and trial.name.startswith(Phase.AFTER_MACHINE.template)):
+    earlier = before + storage_steps if hook.after_storage else before
+    if not (earlier and trial.method is Method.CALLED and _is_after_machine(trial)):
         return step_of(hook, template, trial.name)
     own, prepared = f"{CALLS}['{trial.name}']", ""
     for name in before:
@@ -101,7 +107,7 @@ def _task(trial: Trial, hook: Hook, template: Manifest, before: list[str]) -> Ma
         result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
         prepared += f"{task}.status == 'Succeeded' && {own}?.{PREPARED_BY} == '{name}' ? ({result}) : "
     values = f"sprig.set({own} ?? sprig.dict(), 'prepared', {prepared}'')"
-    ended = (" || ".join(f"{name}.{end}" for end in ("Succeeded", "Failed", "Errored", "Skipped")) for name in before)
+    ended = (" || ".join(f"{name}.{end}" for end in ("Succeeded", "Failed", "Errored", "Skipped")) for name in earlier)
     return step_of(hook, template, trial.name, values) | {"depends": " && ".join(f"({each})" for each in ended)}
 
 

@@ -45,19 +45,39 @@ def _levels(site: SiteKeys) -> Iterator[tuple[_Location, Hooks]]:
 
 
 def _names(phase: Phase, *levels: Hooks) -> list[str]:
-    return list(dict.fromkeys(hook.name for level in levels for hook in level.of(phase)))
+    """Return the names of the user's hooks in the order in which they run."""
+    early, late = _around_storage(phase, *levels)
+    return list(dict.fromkeys(early + late))
+
+
+def _around_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]:
+    """Return the names of the hooks that run before the storage steps, and of those that run after them."""
+    early: list[str] = []
+    late: list[str] = []
+    for level in levels:
+        for hook in level.of(phase):
+            names = late if hook.after_storage else early
+            if hook.name not in names:
+                names.append(hook.name)
+    return early, late
 
 
 def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
     """Return a cluster's hook names by pool and phase, as JSON for the run parameter `hooks`.
 
-    Empty if it has no hooks.
+    Empty if it has no hooks. `guards.shared.hooks.hooks_of` explains why a pool repeats some names of its cluster.
     """
-    levels = {"": (site.hooks, cluster.hooks)} | {key: (pool.hooks,) for _, key, pool in _pools(cluster)}
-    listed = {key: {phase: _names(phase, *hooks) for phase in Phase} for key, hooks in levels.items()}
+    listed: dict[str, dict[Phase, list[str]]] = {"": {}} | {key: {} for _, key, _ in _pools(cluster)}
     for phase in Phase:
-        listed[""][phase] += storage_steps(site, cluster, phase)
-    known = {key: own for key, phases in listed.items() if (own := {p: names for p, names in phases.items() if names})}
+        steps = storage_steps(site, cluster, phase)
+        early, late = _around_storage(phase, site.hooks, cluster.hooks)
+        if names := early + steps + late:
+            listed[""][phase] = names
+        for _, key, pool in _pools(cluster):
+            if of_pool := _names(phase, pool.hooks):
+                early, late = _around_storage(phase, site.hooks, cluster.hooks, pool.hooks)
+                listed[key][phase] = [name for name in early if name in of_pool] + steps + late
+    known = {key: phases for key, phases in listed.items() if phases}
     return json.dumps(known, separators=(",", ":")) if known else ""
 
 
@@ -132,6 +152,8 @@ def _mistakes(site: SiteKeys) -> Iterator[tuple[_Location, str]]:
             there, other = first.setdefault((phase, hook.name), (here, hook))
             if hook.name in taken:
                 yield here, f"{hook.name} is the name of a step that `storage` adds; rename the hook"
+            elif hook.after_storage and phase is not Phase.AFTER_MACHINE:
+                yield here, f"afterStorage is only for afterMachine hooks; remove it from {hook.name}"
             elif any(hook.name == each.name for each in level.of(phase)[:number]):
                 yield here, f"{hook.name} is listed more than once; give each {phase} hook its own name"
             elif dict(hook) != dict(other):

@@ -163,6 +163,11 @@ class Hook(Part):
     From there it reaches `report`, notifications and Kubernetes Events, so set this only if the hook prints no secret.
     `watch` and `explain` show the log in any case.
     """
+    after_storage: bool = False
+    """For an `afterMachine` hook: run it after the storage steps, and after all hooks without this key.
+
+    Set it if the hook waits for data to recover, because the storage step starts that recovery.
+    """
 
     @model_validator(mode="after")
     def _is_consistent(self) -> "Hook":
@@ -216,7 +221,7 @@ class Hook(Part):
 class Hooks(Part):
     """Your own steps to run before or after a rollout, and before or after each machine.
 
-    The hooks in each list run in order.
+    The hooks in each list run in order, except that those with `afterStorage` run last.
     """
 
     before_rollout: tuple[Hook, ...] = Field(default=(), strict=False)

@@ -136,9 +136,11 @@ class Site(SiteKeys):
     def hooks_in(self, phase: Phase) -> tuple[Hook, ...]:
         """Return the hooks of all levels for one phase, each once, in the order in which they run.
 
-        The storage steps come last: they record the latest state, and discard nothing that a hook may bring back.
+        The storage steps follow every hook without `afterStorage`: they record the latest state, and discard nothing
+        that such a hook may bring back.
         """
-        return (*in_order(self, phase), *storage_hooks(self, phase))
+        hooks = (*in_order(self, phase), *storage_hooks(self, phase))
+        return tuple(sorted(hooks, key=lambda hook: hook.after_storage))
 
     @property
     def hook_accounts(self) -> tuple[str, ...]:

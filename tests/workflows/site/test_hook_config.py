@@ -216,3 +216,9 @@ def test_with_hooks_method_takes_the_control_plane_of_a_cluster_that_lists_no_po
     path.write_text(path.read_text() + "controlPlaneProvider: other\n")
     with pytest.raises(SiteError, match="only its workers have hooks"):
         Site.load(path).with_hooks(before_machine=[Hook(**NOTIFY)], pool="control-plane")
+
+
+@pytest.mark.parametrize("phase", ["beforeRollout", BEFORE, "afterRollout"])
+def test_after_storage_is_an_error_in_another_phase(tmp_path: Path, phase: str) -> None:
+    with pytest.raises(SiteError, match="afterStorage is only for afterMachine hooks; remove it from notify"):
+        Site.load(written(tmp_path, {phase: [NOTIFY | {"afterStorage": True}]}))

@@ -3,7 +3,7 @@
 from guards.core.model import Ready
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Verdict
-from guards.shared.hooks import parse_hooks
+from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from guards.shared.stages import MACHINE_WEIGHT
 
 MOST_PODS = 10
@@ -29,7 +29,8 @@ def weighted_progress(poll: Poll) -> tuple[int, int]:
     Argo adds 1/1 for each finished pod of the run. A machine therefore weighs far more, less the pods that it needed.
     """
     through, total = progress(poll)
-    hooks = sum(len(names) for pool in parse_hooks(poll.parameters.hooks).values() for names in pool.values())
+    listed = poll.parameters.hooks
+    hooks = sum(len(hooks_of(listed, phase, parse_hooks(listed))) for phase in Phase)
     return through * max(MACHINE_WEIGHT - MOST_PODS - hooks, 0), total * MACHINE_WEIGHT
 
 
