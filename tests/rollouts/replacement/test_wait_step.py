@@ -9,7 +9,7 @@ from guards.kube.argo.nodes import pods_of, read_steps
 from guards.shared.naming import triggered_workflow
 from guards.simulator import faults
 from tests.support.rollouts.harness import LEASE
-from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab
+from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR, REPAIR, Lab, canary
 from tests.support.rollouts.watched import WatchedRun
 from tests.support.simulator import permit_edits
 
@@ -145,9 +145,57 @@ def test_waiting_run_asks_for_approval_again_after_a_new_commit_changes_the_cont
     assert len({each.key for each in run.suspensions}) == len(run.suspensions) == 2
 
 
-@pytest.mark.parametrize(("pool", "wait"), [("cp", WINDOW), ("w", WINDOW), ("w", APPROVAL)])
-def test_commit_that_changes_the_workers_fails_a_run_that_is_waiting_for_a_window_or_approval(pool, wait):
-    lab = Watched(pool)
+def assert_only_the_control_plane_rolled(lab: Watched) -> None:
+    lab.last.refused("new-run")
+    assert sorted(lab.removed) == sorted(lab.permitted) == ["cp-1", "cp-2", "cp-3"]
+    assert len(lab.pages("submit")) == 1
+
+
+@pytest.mark.parametrize("queue", [False, True])
+@pytest.mark.parametrize("changed", [["cp"], ["cp", "w"]])
+def test_worker_commit_lets_a_waiting_control_plane_roll(changed, queue):
+    lab = Watched(*changed)
+    lab.at(300, lambda: lab.commit("w"))
+    lab.at(600, lab.kill_pod)
+    lab.run(queue=queue, **SOON)
+    assert_only_the_control_plane_rolled(lab)
+    assert lab.grants[0].at >= 1200
+
+
+def test_worker_commit_spares_a_control_plane_that_waits_in_the_workers_step():
+    lab = Watched("w")
+    lab.at(300, lambda: lab.commit("cp"))
+    lab.at(600, lambda: lab.commit("w"))
+    lab.run(**SOON)
+    assert_only_the_control_plane_rolled(lab)
+
+
+def test_worker_commit_spares_a_control_plane_that_waits_for_approval():
+    lab = Watched("cp")
+    lab.at(600, lambda: lab.commit("w"))
+    lab.at(900, lambda: lab.last.approve())
+    lab.run(**canary(afterFirstMachine=True))
+    assert_only_the_control_plane_rolled(lab)
+
+
+def test_worker_commit_does_not_fail_a_waiting_run_of_the_control_plane_alone():
+    lab = Watched("cp")
+    lab.at(300, lambda: lab.commit("w"))
+    assert lab.run(scope="control-plane", **SOON).report.exit == 0
+    assert sorted(lab.removed) == ["cp-1", "cp-2", "cp-3"]
+
+
+def test_worker_commit_that_is_reverted_before_the_window_has_no_effect():
+    lab = Watched("cp")
+    lab.at(300, lambda: lab.commit("w"))
+    lab.at(600, lambda: lab.revert("w"))
+    lab.run(**SOON).succeeded()
+    assert sorted(lab.removed) == ["cp-1", "cp-2", "cp-3"]
+
+
+@both_waits
+def test_worker_commit_ends_a_run_that_waits_only_for_the_workers(wait):
+    lab = Watched("w")
     lab.at(300, lambda: lab.commit("w"))
     run = lab.run(**wait)
     run.refused("new-run")
