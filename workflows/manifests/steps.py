@@ -21,7 +21,7 @@ from hera.workflows.parameter import Parameter
 from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
-from guards.exits import RETRIED
+from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.parameters import ASKED, CONTRACT, ENFORCING_CONTRACT, ENV_PREFIX, KNOBS
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_name
@@ -46,7 +46,7 @@ OWN = {
 The pod's Node name is not among them: it comes from the downward API.
 """
 
-_AGAIN = ", ".join(str(int(code)) for code in RETRIED)
+_AGAIN = ", ".join(str(int(code)) for code in RETRIED_IN_A_FAILED_POD)
 
 RETRY = RetryStrategy(
     limit="50",  # without a limit Argo ignores the backoff

@@ -206,7 +206,7 @@ spec:
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: &preflight-retryStrategy
       backoff: {cap: "2m", duration: "5s", factor: "2", maxDuration: "8760h"}
-      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [-1, 69, 75, 137, 143]"
+      expression: "lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [0, -1, 69, 75, 128, 137, 143, 255]"
       limit: "50"
       retryPolicy: Always
     volumes: &preflight-volumes

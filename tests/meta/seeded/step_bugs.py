@@ -38,7 +38,7 @@ BUGS = (
         "tests/workflows/manifests/test_promises.py::test_tmp_is_a_writable_in_memory_volume"),
     Bug("a-no-is-asked-again", "guards/exits.py", "RETRIED = (-1, Exit.UNREACHABLE,", "RETRIED = (-1, Exit.REFUSED, Exit.UNREACHABLE,",
         "tests/workflows/manifests/test_template.py::test_step_is_not_retried_after_exit_code_for_success_or_permanent_failure"),
-    Bug("interrupted-stays-dead", "guards/exits.py", "Exit.UNREACHABLE, Exit.INTERRUPTED, 137, 143)", "Exit.UNREACHABLE, 137, 143)",
+    Bug("interrupted-stays-dead", "guards/exits.py", "Exit.UNREACHABLE, Exit.INTERRUPTED, 128,", "Exit.UNREACHABLE, 128,",
         "tests/workflows/manifests/test_template.py::test_lost_killed_interrupted_and_unreachable_steps_are_retried"),
     Bug("outage-is-a-bug", "guards/runner/loop.py", "end = error.exit if", "end = Exit.BUG if",
         "tests/guards/steps/test_steps.py::test_management_api_outage_is_tolerated_for_15_minutes"),

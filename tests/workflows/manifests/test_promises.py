@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.exits import RETRIED
+from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.parameters import ASKED, KNOBS
 from tests.workflows.manifests.reading import DECISION, STEPS, TAG, VERBS, Template, names, part, step, steps, texts
 
@@ -44,7 +44,7 @@ def test_workflow_ends_with_a_suspend_step_that_makes_argo_report_a_terminated_r
 
 
 def test_steps_are_retried_after_pod_error_or_retryable_exit_code(template: Template) -> None:
-    again = ", ".join(str(int(code)) for code in RETRIED)
+    again = ", ".join(str(int(code)) for code in RETRIED_IN_A_FAILED_POD)
     expected = {
         "limit": "50",
         "retryPolicy": "Always",

@@ -58,9 +58,9 @@ def test_step_is_not_retried_after_exit_code_for_success_or_permanent_failure() 
 
 
 def test_lost_killed_interrupted_and_unreachable_steps_are_retried() -> None:
-    lost, killed, terminated = -1, 137, 143
+    deleted, not_started, killed, terminated, lost = -1, 128, 137, 143, 255
 
-    assert {lost, killed, terminated, Exit.INTERRUPTED, Exit.UNREACHABLE} == set(RETRIED)
+    assert {deleted, not_started, killed, terminated, lost, Exit.INTERRUPTED, Exit.UNREACHABLE} == set(RETRIED)
 
 
 # --- outputs of a run ---
