@@ -14,7 +14,8 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.nodes import nodes_by_id
+from guards.kube.argo.attempts import has_failed_for_good
+from guards.kube.argo.nodes import nodes_by_id, step_of
 from guards.kube.argo.rounds import shown, supervisor_of
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.fields import text
@@ -64,13 +65,10 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
 
 
 def _next(polls: Iterator[Seen], last: int, journal: Journal, parameters: RoundParameters) -> Result:
-    """Wait until a round after the number `last` begins, then write its details as Argo output parameters.
-
-    A round that was abandoned while it was still being prepared is skipped.
-    """
+    """Wait until a round after the number `last` begins, then write its details as Argo output parameters."""
     for seen in polls:
         later = (each for each in seen.rounds if each.number > last)
-        if found := next((each for each in later if not each.abandoned or each.stage.rank > Stage.PREPARE.rank), None):
+        if found := next((each for each in later if not _is_dropped(each, seen)), None):
             values = {MACHINE: display_name(found.machine), NUMBER: str(found.number), POOL: found.pool}
             values |= {STAGES: " ".join(found.stages)} | _calls(found)
             packed = SEPARATOR.join(values.get(name, "") for name in FIELDS)
@@ -88,6 +86,11 @@ def _next(polls: Iterator[Seen], last: int, journal: Journal, parameters: RoundP
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
 
 
+def _is_dropped(announced: Round, seen: Seen) -> bool:
+    """Return whether the round ended while it was being prepared. Its hooks would prepare a machine that stays."""
+    return bool(announced.abandoned or seen.step_phase) and announced.stage.rank <= Stage.PREPARE.rank
+
+
 def _stage(polls: Iterator[Seen], clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
     why = f"the step {parameters.scope} has ended"
     for seen in polls:
@@ -102,13 +105,13 @@ def _stage(polls: Iterator[Seen], clock: Clock, journal: Journal, parameters: Ro
         if current and _has_left_stage(current, parameters):
             journal.outputs(_calls(current))
             return Result(Exit.DONE, f"{current.machine}: {parameters.stage} has ended")
+        if seen.rounds and not current:
+            why = "the step has started again"
+            break
         if seen.step_phase:
             break
         if current:
             journal.say(clock.now(), f"{current.machine}: {current.stage}")
-        elif seen.rounds:
-            why = "the step has started again"
-            break
     return Result(Exit.REFUSED, f"not complete: {why}")
 
 
@@ -125,23 +128,26 @@ def _calls(current: Round) -> dict[str, str]:
 def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Iterator[Seen]:
     """Poll the Lease forever, and yield the rounds that it records.
 
-    The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended.
+    The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended. That
+    includes the first poll, or each pod that follows the step's end would wait for SILENCE again.
     """
     began = renewed = clock.now()
-    version = ""
+    renewal = ""
+    is_first = True
     while True:
         try:
             lease = _lease(cluster, parameters)
             memory, now = _memory(lease, parameters), clock.now()
-            if (current := text(lease, "metadata", "resourceVersion")) != version:
-                version, renewed = current, now
-            ending = memory is None or memory.rounds_ended
+            if (current := text(lease, "spec", "renewTime")) != renewal:
+                renewal, renewed = current, now
+            ending = is_first or memory is None or memory.rounds_ended
             phase = _step_phase(cluster, parameters) if ending or now - renewed >= SILENCE else ""
             if phase:  # the step may have written its last rounds since the Lease was read
                 memory = _memory(_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:
             journal.say(clock.now(), f"poll failed: {error}; retrying")
         else:
+            is_first = False
             yield Seen(memory.rounds if memory else (), phase)
         clock.wait(min(max((clock.now() - began) / 10, SHORTEST), LONGEST).total_seconds())
 
@@ -160,8 +166,14 @@ def _memory(lease: Object, parameters: RoundParameters) -> RunState | None:
 
 
 def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
-    phase = text(supervisor_of(_nodes(cluster, parameters), parameters.sequence, parameters.scope), "phase")
-    return phase if phase in FINISHED else ""
+    nodes = _nodes(cluster, parameters)
+    supervisor = supervisor_of(nodes, parameters.sequence, parameters.scope)
+    if not supervisor:
+        return ""
+    step = step_of(supervisor, nodes)
+    if step.phase in FINISHED:
+        return step.phase
+    return "Failed" if has_failed_for_good(step) else ""
 
 
 def _nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:

@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from guards.core.verdict import Result
 from guards.kube.argo import suspensions
+from guards.kube.argo.attempts import awaits_retry, has_failed_for_good
 from guards.kube.argo.history import replaced, updated
 from guards.kube.argo.mutex import awaited_holder
 from guards.kube.argo.nodes import STEPS, Step, nodes_by_id, nodes_of, read_steps
@@ -94,6 +95,10 @@ class Run:
     """The Workflow that holds the mutex for which this run waits, as NAMESPACE/NAME. Empty if it does not wait."""
     failed_hook: tuple[str, str] | None = None
     """The hook that failed, and the ID of its pod's Argo node. None unless the run has failed."""
+    failed_step: Step | None = None
+    """The step that has failed, and that Argo will not retry. The Workflow may still be running."""
+    lost_step: Step | None = None
+    """The step that has lost its pod, until Argo creates the next."""
 
     @property
     def live(self) -> bool:
@@ -158,6 +163,8 @@ def read_run(workflow: Object) -> Run:
         judged_at=_last_activity(steps),
         behind=awaited_holder(workflow, parameters.get("clusterNamespace", ""), parameters.get("clusterName", "")),
         failed_hook=first_failed_hook(nodes_by_id(workflow)) if result and result.exit else None,
+        failed_step=next(filter(has_failed_for_good, steps), None),
+        lost_step=next(filter(awaits_retry, steps), None),
     )
 
 

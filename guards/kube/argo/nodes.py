@@ -142,6 +142,13 @@ def _unpacked(packed: str) -> Object:
     return mapping({"nodes": found}, "nodes")
 
 
+def step_of(retry: Object, nodes: Object) -> Step:
+    """Return the step that has this Retry node. `nodes` are the Workflow's Argo nodes by ID."""
+    children = [nodes[child] for child in retry.get("children") or () if child in nodes]
+    name = text(retry, "templateName")
+    return _step(name, [retry, *(child for child in children if text(child, "templateName") == name)])
+
+
 def _step(name: str, nodes: list[Object]) -> Step:
     """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
     over = next((node for node in nodes if text(node, "type") == "Retry"), None)

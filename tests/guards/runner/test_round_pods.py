@@ -49,10 +49,13 @@ class Pod:
         given = RoundParameters(cluster_name="c", cluster_namespace="n", scope="workers", round=2, sequence="id", **own)
         self.result, self.outputs = run_round(self, self, journal, given), journal.values
 
+    def supervisor(self) -> dict:
+        return {"a": node("workers", self.step, "Retry")}
+
     def get(self, kind, namespace, name):
         if kind.name == "Workflow":
-            step, rounds = node("workers", self.step, "Retry"), node("rounds", inputs=inputs(id="id"))
-            return {"status": {"nodes": {"a": step, "b": rounds, "c": node("machine", inputs=inputs(number="1"))}}}
+            rounds = {"b": node("rounds", inputs=inputs(id="id")), "c": node("machine", inputs=inputs(number="1"))}
+            return {"status": {"nodes": self.supervisor() | rounds}}
         found = self.leases.pop(0) if len(self.leases) > 1 else self.leases[0]
         if isinstance(found, Exception):
             raise found
@@ -82,7 +85,41 @@ def test_pod_waiting_for_the_next_machine_replacement_exits_when_the_supervising
     pod = Pod(lease(ended=announced), step=step)
     assert pod.result.exit == code
     assert pod.outputs == {}
-    assert (pod.seconds >= SILENCE.seconds) == (not announced)
+    assert pod.seconds == 0
+
+
+class BesideALostPod(Pod):
+    """The supervising pod ends after ten seconds, and Argo leaves its Retry node Running."""
+
+    def __init__(self, phase: str, code: str, *leases: dict) -> None:
+        self.attempt = node("workers", phase, "Pod", outputs={"exitCode": code})
+        super().__init__(*leases, stage=Stage.REPLACE)
+
+    def supervisor(self) -> dict:
+        attempt = self.attempt if self.seconds >= 10 else node("workers", "Running", "Pod")
+        return {"a": node("workers", "Running", "Retry", children=["pod"]), "pod": attempt}
+
+
+@pytest.mark.parametrize("code", ["1", "3", "64"])
+def test_round_ends_soon_after_an_attempt_that_argo_will_not_retry(code):
+    written_by_others = [lease(numbered(2)) for _ in range(40)]
+    for version, written in enumerate(written_by_others):
+        written["metadata"]["resourceVersion"] = str(version)
+    pod = BesideALostPod("Failed", code, *written_by_others)
+    assert pod.result.exit is Exit.REFUSED
+    assert SILENCE.seconds <= pod.seconds <= 60
+
+
+@pytest.mark.parametrize(("phase", "code"), [("Failed", "255"), ("Failed", "0"), ("Failed", ""), ("Error", "1")])
+def test_round_waits_for_the_retry_of_a_lost_pod(phase, code):
+    pod = BesideALostPod(phase, code, *[lease(numbered(2))] * 40, lease(numbered(2, Stage.DONE)))
+    assert pod.result.exit is Exit.DONE
+    assert pod.seconds > SILENCE.seconds
+
+
+def test_no_before_hook_starts_after_the_supervising_step_has_died():
+    announced = lease(numbered(2, Stage.PREPARE, calls={BEFORE: "e30="}))
+    assert Pod(announced, step="Failed", chained=True).outputs == {"round": "none"}
 
 
 def test_argo_ui_shows_a_machine_even_if_the_supervising_step_ended_just_after_adding_it_to_the_lease():

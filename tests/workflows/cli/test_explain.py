@@ -14,7 +14,7 @@ from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.support.cli.guarded import CHECKS, apply, supervise
 from tests.support.simulator import extra_faults, permit_edits
 from tests.support.status.ended import finish
-from tests.support.status.world import RUN, put, run
+from tests.support.status.world import RUN, node, put, run
 
 pytestmark = pytest.mark.thorough
 
@@ -231,3 +231,16 @@ def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_g
     assert "gate skip" not in lab.cli("status").stdout
     assert "etcd has probably lost quorum" in lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").stderr
     assert "gate close --cluster homelab" in lab.cli("explain").stdout
+
+
+@pytest.mark.parametrize(("code", "state"), [("255", "has lost the pod"), ("1", "is ending")])
+def test_explain_does_not_say_that_a_run_without_its_pod_continues(lab: Enforced, code: str, state: str) -> None:
+    lab.commit(FIRST)
+    supervise(lab, 30, lambda: True, canary=SOAK)
+    assert "continues by itself" in lab.cli("explain").stdout
+    attempt = node("workers", "Failed") | {"outputs": {"exitCode": code}}
+    workflow = lab.person.find("Workflow", RUN)
+    workflow.body["status"]["nodes"] = {"retry": node("workers", "Running") | {"type": "Retry"}, "pod": attempt}
+    text = lab.cli("explain").stdout
+    assert text.startswith(f"Run {RUN} {state}")
+    assert "continues by itself" not in text

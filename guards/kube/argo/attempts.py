@@ -1,0 +1,26 @@
+"""Tell from a step's last attempt whether Argo will start another.
+
+The step's Retry node does not show that in time. If a pod is lost together with its `wait` container, Argo leaves that
+node Running for up to ten minutes, while it waits for outputs that never come.
+"""
+
+from guards.exits import RETRIED_IN_A_FAILED_POD
+from guards.kube.argo.nodes import FAILED, Step
+from guards.kube.fields import text
+
+_NO_EXIT_CODE = "-1"
+
+
+def has_failed_for_good(step: Step) -> bool:
+    """Return whether the step has failed, and Argo will not retry it."""
+    if step.phase in FAILED:
+        return True
+    if text(step.node, "phase") != "Failed":  # an attempt that ends as Error is always retried
+        return False
+    exit_code = text(step.node, "outputs", "exitCode") or _NO_EXIT_CODE
+    return exit_code not in [str(int(code)) for code in RETRIED_IN_A_FAILED_POD]
+
+
+def awaits_retry(step: Step) -> bool:
+    """Return whether the step's last pod has failed, and Argo has yet to start the next."""
+    return text(step.node, "phase") in FAILED and not has_failed_for_good(step)
