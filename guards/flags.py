@@ -45,7 +45,7 @@ VERBS = {
     "verdict": "wait for the trials of the hooks, and print their result (takes only a parameter file)",
     "submit": "start a run from another Workflow, and wait for it (takes only a parameter file)",
     "report": "print the result of a Workflow and exit with its code",
-    "backstop": "start runs for missed trigger events (takes only --namespaces, --workflow-namespace, --instance-id)",
+    "backstop": "start the runs of lost events, continue rollouts, and announce what waits (takes no flag of a run)",
 }
 
 _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Parameters.model_fields))

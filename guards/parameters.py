@@ -85,6 +85,14 @@ class Notify(StrEnum):
     ALERTMANAGER = "alertmanager"
 
 
+class BackstopStarts(StrEnum):
+    """The runs that the backstop starts. Each value includes those before it."""
+
+    LOST_EVENTS = "lost-events"
+    CONTINUE = "continue"
+    ALL = "all"
+
+
 def _name(text: str) -> str:
     if not _DNS_LABEL.fullmatch(text):
         raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9 and '-', at most 63 characters)")
@@ -424,6 +432,16 @@ class BackstopParameters(BaseModel):
     skip_clusters: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
         "", validate_default=True, description="Comma-separated NAMESPACE/NAME of the Clusters with `trigger: false`."
     )
+    clusters: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
+        "",
+        validate_default=True,
+        description="Comma-separated NAMESPACE/NAME of the Clusters to compare with the record in their Lease.",
+    )
+    starts: BackstopStarts = _knob(
+        BackstopStarts.LOST_EVENTS,
+        description="The runs to start: those of lost events, also those that continue a rollout, or all.",
+    )
+    ping_secret: OptionalName = _knob("", description="Secret that holds the URL to ping after the pass.")
     workflow_namespace: Name = Field(description="Namespace of the runs.")
     instance_id: str = Field(
         "",
@@ -568,6 +586,8 @@ def as_texts(given: object) -> dict[str, str]:
 
 OF_A_REPAIR = ("repair", "repairMachines")
 """The parameters that only an operator sets, for one run. No trigger and no config file does."""
+OF_ONE_RUN = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *OF_A_REPAIR)
+"""The parameters that say what one run is for. The others are its limits, which the config file can set too."""
 
 BACKSTOP_KNOBS = _knobs(BackstopParameters)
 """The parameter specifications of the `backstop` command, the periodic resync."""

@@ -87,9 +87,9 @@ def _client(command: Command, stop: threading.Event) -> Client:
 def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
-        from guards.runner.backstop import run_backstop
+        from guards.runner.backstop import Surroundings, run_backstop
 
-        return int(run_backstop(client, client, journal, parameters).exit)
+        return int(run_backstop(client, client, journal, parameters, Surroundings(_receiver)).exit)
     if isinstance(parameters, RoundParameters):
         return int(run_round(client, client, journal, parameters).exit)
     if isinstance(parameters, SubmitParameters):

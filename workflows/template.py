@@ -14,6 +14,7 @@ from guards.shared.durations import parse_duration
 from guards.shared.hooks import CALL
 from guards.shared.naming import (
     DRILL_TEMPLATE,
+    ENTRYPOINT,
     LOCK_NAMESPACE,
     RUN_KEPT,
     WORKFLOW_TEMPLATE,
@@ -77,7 +78,7 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
         namespace=site.argo.namespace,
         labels=PART_OF | instance_labels(site.argo.instance_id),
         annotations=captions.of_runs(site),
-        entrypoint="rollout",
+        entrypoint=ENTRYPOINT,
         # The parameters, such as clusterName, scope and maxConcurrentUnavailable: guards.parameters.ASKED
         arguments=arguments(site),
         # The mutex: one run per cluster at a time. Further runs queue.
@@ -95,7 +96,7 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
 
         # A failed step does not end the Workflow (TOLERATED), so that its message is the report's. Instead, the
         # conditions of each step check those before it.
-        with Steps(name="rollout"):
+        with Steps(name=ENTRYPOINT):
             if has_sidecar:
                 # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
                 Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR}, continue_on=TOLERATED)

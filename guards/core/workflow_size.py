@@ -9,6 +9,8 @@ FULL = 900_000
 
 Argo fails a Workflow at 1 MiB, so the rest is reserved for the run's final steps.
 """
+NO_ROOM = "no-room"
+"""The key of the finding with which a run ends at that size."""
 ROOM = FULL - 160_000
 """What the templates and the other steps leave for the rounds."""
 _ROUND = 850

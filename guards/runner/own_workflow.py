@@ -8,7 +8,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import display_of
 from guards.kube.argo.unstarted import is_failed_hook, unscheduled_hook, with_causes
-from guards.kube.argo.workflow import is_suspended, why_not_running
+from guards.kube.argo.workflow import is_suspended, stops_after_machine, why_not_rolling, why_not_running
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
 from guards.runner.revocation import Withheld
@@ -33,7 +33,12 @@ class OwnWorkflow:
             return poll
         self.is_unreadable = False
         self.has_ended = bool(why_not_running(workflow, poll.parameters, str(self.session.step)))
-        state = replace(poll.memory.workflow, suspended=is_suspended(workflow), display=display)
+        state = replace(
+            poll.memory.workflow,
+            suspended=is_suspended(workflow),
+            is_stopping=stops_after_machine(workflow),
+            display=display,
+        )
         if state == poll.memory.workflow:
             return poll  # it keeps what has been computed from it
         return replace(poll, memory=replace(poll.memory, workflow=state))
@@ -41,6 +46,12 @@ class OwnWorkflow:
     def require_running(self) -> None:
         """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""
         why = why_not_running(self._get(), self.session.parameters, str(self.session.step))
+        if why:
+            raise Withheld(why)
+
+    def require_rolling(self) -> None:
+        """Raise Withheld unless this step may also take a further machine."""
+        why = why_not_rolling(self._get(), self.session.parameters, str(self.session.step))
         if why:
             raise Withheld(why)
 

@@ -23,7 +23,7 @@ from guards.core.run_state import RunState, acted
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
-from guards.kube.argo.workflow import why_not_running
+from guards.kube.argo.workflow import why_not_rolling
 from guards.kube.capi.events import announce
 from guards.kube.capi.marks import why_not_now
 from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError
@@ -198,7 +198,7 @@ class Remediator:
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
         own = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
-        if why_not := why_not_running(own, self.parameters, str(self.step)):
+        if why_not := why_not_rolling(own, self.parameters, str(self.step)):
             raise Withheld(why_not)
         if changed := why_not_now(self.cluster, self.parameters, order.machine, pool):
             raise Withheld(changed)

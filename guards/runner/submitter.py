@@ -10,7 +10,7 @@ from guards.exits import RETRIED, Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo import mutex
 from guards.kube.argo.nodes import read_steps
-from guards.kube.argo.triggered import name_prefix, run_workflow, undeclared
+from guards.kube.argo.triggered import run_workflow, undeclared
 from guards.kube.errors import Conflict, Forbidden, KubeError, NotFound
 from guards.kube.fields import label, text
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -18,7 +18,7 @@ from guards.output.journal import Journal
 from guards.parameters import SubmitParameters
 from guards.runner.follower import Follower, Unfinished
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, SUBMITTER, WORKFLOW_TEMPLATE
+from guards.shared.naming import BY_A_WORKFLOW, INSTANCE_LABEL, SUBMITTED_BY, SUBMITTER, WORKFLOW_TEMPLATE, name_prefix
 from guards.shared.remedies import as_json, by_loss, inspection, safe
 from guards.shared.submit_step import EXIT_CODE, FINDINGS, RUN
 
@@ -93,7 +93,7 @@ def _create(cluster: ManagementCluster, parameters: SubmitParameters, name: str)
     _require_mutex_free(cluster, parameters)
     template = _template(cluster, parameters)
     body = run_workflow({"name": name}, namespace, parameters.arguments, label(template, INSTANCE_LABEL))
-    body["metadata"]["annotations"][SUBMITTED_BY] = f"workflow/{parameters.workflow_name}"
+    body["metadata"]["annotations"][SUBMITTED_BY] = BY_A_WORKFLOW + parameters.workflow_name
     try:
         return cluster.create(WORKFLOW, namespace, body)
     except Conflict:  # an earlier pod of this step was still alive

@@ -4,6 +4,7 @@ from datetime import timedelta
 from typing import TypedDict
 
 WORKFLOW_TEMPLATE = "capi-rollout-orchestrator"
+ENTRYPOINT = "rollout"
 DRILL_TEMPLATE = "capi-rollout-drill"
 ARGO_NAMESPACE = "argo"
 """The namespace of the WorkflowTemplate if nothing names another."""
@@ -71,6 +72,13 @@ MARK = "capi-rollout/"
 """The prefix of the annotations with which operators control a run."""
 SUBMITTED_BY = f"{MARK}submitted-by"
 """The Workflow annotation that records who submitted the run."""
+BY_A_WORKFLOW, BY_THE_BACKSTOP = "workflow/", "cronworkflow/capi-rollout-backstop"
+"""Its value for a step of a user's Workflow, whose name follows, and for a run that the backstop has decided on."""
+STOP_AFTER_MACHINE = f"{MARK}stop-after-machine"
+"""The Workflow annotation that makes a run finish the current machine, and take no other.
+
+Its value is the Workflow's name, so that it has no effect on the copy that Resubmit makes.
+"""
 HOLD_ANNOTATION = f"{MARK}hold"
 PAUSE_CLUSTER = '{"spec":{"paused":true}}'
 """The merge patch that pauses the reconciliation of all objects of a Cluster."""
@@ -198,6 +206,11 @@ def drill_metadata(cluster: str, namespace: str) -> RunMetadata:
 def instance_labels(instance_id: str | None) -> dict[str, str]:
     """Return the labels that assign an object to the workflow controller with this `instanceID`."""
     return {INSTANCE_LABEL: instance_id} if instance_id else {}
+
+
+def name_prefix(cluster: str) -> str:
+    """Return the start of a submitted run's name. It leaves 17 of the 63 characters that Argo allows."""
+    return f"capi-{cluster[:40].rstrip('-')}-"
 
 
 def triggered_workflow(control_plane: str, uid: str, generation: int | str) -> str:

@@ -26,6 +26,7 @@ RuleId = Literal[
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
     "storage-setup", "unguarded-volume", "removed-flag", "invariant", "freed-host",
+    "stopped", "not-requested", "no-run", "stalled-run",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
 
@@ -108,6 +109,8 @@ REFUSALS = {
     "deleting": Rule(),
     "fence": Rule(),
     "last-run": Rule(),
+    "stopped": Rule(),
+    "not-requested": Rule(),
     "health-check": Rule(
         warns=True,
     ),
@@ -172,6 +175,8 @@ REMARKS = {
     "stuck-deletion": Rule(),
     "no-effect": Rule(),
     "run-limit": Rule(warns=True),
+    "no-run": Rule(),
+    "stalled-run": Rule(),
     "note": Rule(),
     "act": Rule(),
 }

@@ -144,9 +144,8 @@ class Simulation(World):
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._enter("list", kind, namespace)
-        wanted = dict(term.split("=", 1) for term in labels.split(",") if term)
         found = sorted(self.all(kind.name), key=lambda record: record.name)
-        return [read(self._object_at(each, version)) for each in found if wanted.items() <= each.labels.items()]
+        return [read(self._object_at(each, version)) for each in found if _is_selected(each.labels, labels)]
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         self._call()
@@ -298,3 +297,16 @@ class Simulation(World):
                 wire = gaps.cut(wire, record.missing, self.api)
             self._wire[record.uid] = record.version, wire
         return {key: dict(value) if isinstance(value, dict) else value for key, value in wire.items()}
+
+
+def _is_selected(labels: Mapping[str, str], selector: str) -> bool:
+    """Evaluate comma-separated terms of the forms `key`, `key=value` and `key!=value`."""
+    for term in filter(None, selector.split(",")):
+        key, equals, value = term.partition("=")
+        if key.endswith("!"):
+            matches = labels.get(key[:-1]) != value
+        else:
+            matches = labels.get(key) == value if equals else key in labels
+        if not matches:
+            return False
+    return True

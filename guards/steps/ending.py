@@ -14,6 +14,7 @@ from guards.kube.fields import text
 from guards.kube.lease.lock import LeaseLock, Unreadable
 from guards.parameters import Parameters
 from guards.runner.notifier import tell_end
+from guards.runner.requests import record_announcement, record_ending
 from guards.runner.revocation import revoke_all
 from guards.runner.session import release
 from guards.shared.hooks import CALL, Phase, encode_call, hooks_of
@@ -59,8 +60,13 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     failed.append(release(environment.cluster, environment.clock, parameters, result))
     ledger = _kept(environment, parameters)
     environment.journal.count(figures(ledger or LeaseState(), parameters.workflow_uid))
+    if result.exit is not Exit.USAGE and ledger is not None:
+        failed.append(record_ending(environment.cluster, environment.clock, parameters, result, ledger.outcome))
     if environment.receiver is not None:
-        failed.append(tell_end(environment.clock, environment.receiver, parameters, result, ledger))
+        not_sent = tell_end(environment.clock, environment.receiver, parameters, result, ledger)
+        failed.append(not_sent)
+        if result.exit not in (Exit.DONE, Exit.USAGE) and not not_sent:
+            record_announcement(environment.cluster, environment.clock, parameters)
     return result.noting(*failed)
 
 

@@ -23,6 +23,7 @@ from guards.kube.fields import text
 from guards.kube.lease.lock import FINISHED
 from guards.parameters import Parameters, Scope
 from guards.runner.gatekeeper import why_not_live
+from guards.runner.requests import admit
 from guards.shared.hooks import CALL
 from guards.shared.naming import triggered_workflow
 from guards.shared.semaphore import ENFORCED
@@ -39,13 +40,17 @@ After the RolloutPermit CRD is installed, the API server can take 30 s before th
 
 def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     mode = "enforce mode" if parameters.enforce else "watch mode"
-    introduce(environment, parameters, f"{mode}, read-only preflight check")
+    introduce(environment, parameters, f"{mode}, preflight check")
     environment.journal.count({ENFORCED: int(parameters.enforce)})
     poller = new_poller(environment, parameters)
     snapshot = first_poll(environment, parameters, poller)
     leased = has_lease(environment, parameters, poller, ["get"])
     state = workflow_state(environment, parameters, poller)
     poll = advance(RunState(started_at=snapshot.taken_at, workflow=state), snapshot, parameters)
+    if leased and parameters.workflow_uid:
+        last = peek_lease(environment, parameters, poller)[0].outcome
+        if unasked := poller.reachable(partial(admit, environment.cluster, poll, last)):
+            return unasked
     while True:
         ledger, holder = peek_lease(environment, parameters, poller) if leased else (LeaseState(), None)
         newer = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))

@@ -19,6 +19,7 @@ from guards.kube.api.permissions import (
 from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import nodes_by_id, queue_nodes, retried
 from guards.kube.argo.rounds import display_of
+from guards.kube.argo.workflow import stops_after_machine
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound
@@ -131,6 +132,7 @@ def workflow_state(environment: Environment, parameters: Parameters, poller: Pol
     return WorkflowState(
         suspensions.approved(workflow),
         suspensions.can_suspend(workflow),
+        is_stopping=stops_after_machine(workflow),
         has_slot=bool(queue_nodes(nodes.values())),
         display=display_of(workflow, nodes),
     )

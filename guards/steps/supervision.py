@@ -4,12 +4,15 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from guards.core.lease_state import LeaseState, is_under_way
+from guards.core.model import Snapshot
 from guards.core.poll import Poll
+from guards.core.requests.admission import overtaken
 from guards.core.rollout.preflight import step_may_begin
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import MACHINE
+from guards.kube.lease.requests import read_record
 from guards.parameters import Parameters, Remediate, Scope
 from guards.runner.loop import Poller, supervise
 from guards.runner.notifier import Notifier
@@ -83,7 +86,7 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
     if stored := poller.reachable(lambda: stored_result(environment, parameters, scope, ledger)):
         return stored
     if not is_under_way(ledger, parameters.workflow_uid):  # a run that has started skips these checks
-        refused = step_may_begin(Poll(first, RunState(started_at=first.taken_at), parameters), ledger)
+        refused = _refusal(environment, poller, first, ledger, has_record=leased and in_workflow)
         if refused:
             return refused
     if not in_workflow:
@@ -102,6 +105,17 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
     notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
     session.workflow = workflow_state(environment, parameters, poller)
     return supervise(poller, first, session, remediator, notifier)
+
+
+def _refusal(
+    environment: Environment, poller: Poller, first: Snapshot, lease_state: LeaseState, *, has_record: bool
+) -> Result | None:
+    """Repeat what may have changed since preflight, such as while the run was in the fleet's queue."""
+    poll = Poll(first, RunState(started_at=first.taken_at), poller.observer.parameters)
+    refused = step_may_begin(poll, lease_state)
+    if refused or not has_record:
+        return refused
+    return overtaken(poll, poller.reachable(lambda: read_record(environment.cluster, poll.parameters)))
 
 
 def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> "Remediator":

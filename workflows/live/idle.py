@@ -16,6 +16,7 @@ from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.rollout.rules.budget import violations
 from guards.core.rollout.rules.deadlock import IDLE
+from guards.core.rollout.rules.outlook import has_work_left, next_scope
 from guards.core.rollout.rules.requirements import configuration
 from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.verdict import Decision, Finding
@@ -28,14 +29,7 @@ from guards.shared.text import printable
 from workflows.live.gate import Admission, admission, is_gated
 from workflows.live.insight import Insight, Level, notice, ours, whole
 from workflows.live.last_failure import Failure, last_failure
-from workflows.live.next_run import (
-    about_runs,
-    has_work_left,
-    next_refusals,
-    next_scope,
-    submit_command,
-    unacknowledged,
-)
+from workflows.live.next_run import about_runs, next_refusals, submit_command, unacknowledged
 from workflows.live.quorum import lost_quorum
 from workflows.live.replacements import describe, replacements_of
 from workflows.live.situation import Situation

@@ -2,12 +2,10 @@
 
 from dataclasses import replace
 
-from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight, refusals
 from guards.core.rollout.rules.last_run import last_run
-from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.rollout.rules.outlook import next_scope
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -35,18 +33,6 @@ def unacknowledged(now: Situation) -> list[Finding]:
 def for_advice(now: Situation, poll: Poll) -> Poll:
     """Return the poll, changed so that the rules offer `submit` with `--acknowledge` if a run needs it."""
     return _with(poll, acknowledge=True) if unacknowledged(now) else poll
-
-
-def has_work_left(poll: Poll) -> bool:
-    """Return whether a machine is still to be replaced or removed, or a replacement is open."""
-    outdated = any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
-    return outdated or bool(plan(poll)) or any(each.departed_at for each in open_replacements(poll))
-
-
-def next_scope(poll: Poll) -> Scope:
-    """Return the smallest scope that covers the work that is left."""
-    scopes = {turn.pool.scope for turn in plan(poll)} | {each.scope for each in open_replacements(poll)}
-    return Scope.WORKERS if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane else Scope.ALL
 
 
 def next_refusals(now: Situation) -> list[Finding]:

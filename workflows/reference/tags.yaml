@@ -273,6 +273,13 @@ last-run:
     specs are refused until you acknowledge that.
   do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
     `--acknowledge`.
+stopped:
+  means: A person has stopped, terminated or deleted the run. Neither a repeated event nor the backstop continues its rollout.
+  do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
+not-requested:
+  means: The trigger has started a run, but its event may be a repeated one. The control plane has not changed for a week, or it is up to date
+    and no earlier run is recorded, as after an upgrade or a move.
+  do: See what is held with `capi-rollout plan`. If you want that rollout, start it with `capi-rollout submit`.
 max-surge:
   means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
   do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage. **Unless the gate holds the pool, a rollout that was
@@ -346,6 +353,13 @@ quorum-hold:
 required-condition:
   means: A Ready machine counts as unavailable, because one of `requiredConditions` is not True.
   do: Check whatever sets the condition. If only workers have it, require it as `workers:TYPE`.
+no-run:
+  means: The backstop has found outdated machines or an open replacement, and may not start a run for them.
+  do: Run `capi-rollout explain`, which prints the next command.
+stalled-run:
+  means: A run has not polled for 15 minutes, or has not begun to after 40. Its Node may be dead, its image may be missing, or it waits for a lock.
+  do: Run `capi-rollout explain`. If the run cannot go on, stop it and submit another. Do not force the deletion of its pod, whose Node may
+    only be cut off.
 run-limit:
   means: One run will probably not finish the rollout, because it outlasts `argo.deadline`, or its hooks fill the Workflow.
   do: Raise `argo.deadline` or merge hooks before a run starts. Otherwise, submit another run when this one has failed.

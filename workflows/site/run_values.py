@@ -5,11 +5,10 @@ from typing import Annotated
 from pydantic import AfterValidator, BeforeValidator
 
 from guards.flags import BadInput, read_parameters
-from guards.parameters import ASKED, OF_A_REPAIR
+from guards.parameters import ASKED, OF_ONE_RUN
 from guards.shared.text import did_you_mean
 
-RUNS_OWN = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *OF_A_REPAIR)
-OF_THE_SITE = tuple(knob.name for knob in ASKED if knob.name not in RUNS_OWN)
+OF_THE_SITE = tuple(knob.name for knob in ASKED if knob.name not in OF_ONE_RUN)
 """Names of the run parameters that the config file may set."""
 
 

@@ -11,13 +11,19 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
-from guards.kube.argo.triggered import name_prefix, run_workflow, undeclared
+from guards.kube.argo.triggered import run_workflow, undeclared
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServed, Unauthenticated, Unreachable
 from guards.kube.fields import label
 from guards.kube.ports import Object
 from guards.runner.follower import Follower
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels
+from guards.shared.naming import (
+    INSTANCE_LABEL,
+    SUBMITTED_BY,
+    WORKFLOW_TEMPLATE,
+    instance_labels,
+    name_prefix,
+)
 from guards.shared.resources import WORKFLOWS
 from workflows.live.run import read_run
 from workflows.live.situation import labels_of

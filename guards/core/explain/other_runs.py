@@ -50,7 +50,8 @@ def next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
-    memory = replace(poll.memory, pinned={}, restored="", damage=None, observes=True, waits=())
+    workflow = replace(poll.memory.workflow, is_stopping=False)
+    memory = replace(poll.memory, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
     return Poll(poll.snapshot, memory, poll.parameters.model_copy(update=defaults | parameters))
 
 

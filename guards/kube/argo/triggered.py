@@ -37,11 +37,6 @@ def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], i
     }
 
 
-def name_prefix(cluster: str) -> str:
-    """Return the start of a submitted run's name. It leaves 17 of the 63 characters that Argo allows."""
-    return f"capi-{cluster[:40].rstrip('-')}-"
-
-
 def undeclared(template: Object, arguments: Mapping[str, str]) -> list[str]:
     """Return the arguments that the WorkflowTemplate does not declare, which Argo would silently ignore."""
     known = {text(row, "name") for row in items(template, "spec", "arguments", "parameters")}

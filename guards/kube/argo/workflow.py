@@ -14,12 +14,13 @@ from guards.kube.argo.nodes import FAILED, STEPS, Step, nodes_by_id, nodes_of, o
 from guards.kube.argo.rounds import hook_runs, template_of
 from guards.kube.argo.unstarted import is_failed_hook, with_causes
 from guards.kube.errors import KubeError, Malformed, NotFound
-from guards.kube.fields import flag, seconds, text
+from guards.kube.fields import annotation, flag, seconds, text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
+from guards.shared.naming import STOP_AFTER_MACHINE
 from guards.shared.remedies import Remedy, inspection, rerun
 from guards.shared.stages import CONCLUDE, ENDING, ROUNDS
 from guards.shared.suspension import SUSPEND, WAIT
@@ -230,6 +231,13 @@ def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str 
     return None
 
 
+def why_not_rolling(workflow: Object, parameters: Parameters, step: str) -> str | None:
+    """Return why this pod may not take a further machine down, or None if it may."""
+    if stops_after_machine(workflow):
+        return f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name} stops after the current machine"
+    return why_not_running(workflow, parameters, step)
+
+
 def deadline_of(workflow: Object) -> timedelta:
     """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
     try:
@@ -242,6 +250,11 @@ def deadline_of(workflow: Object) -> timedelta:
 def is_suspended(workflow: Object) -> bool:
     """Return whether the Workflow's `spec.suspend` is true. That does not stop running pods. Raises Malformed."""
     return flag(workflow, "spec", "suspend")
+
+
+def stops_after_machine(workflow: Object) -> bool:
+    """Return whether an operator has asked this run to finish the current machine, and to take no other."""
+    return annotation(workflow, STOP_AFTER_MACHINE) == text(workflow, "metadata", "name")
 
 
 def _failure(step: Step) -> Result:

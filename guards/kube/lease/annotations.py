@@ -13,6 +13,7 @@ from typing import Any
 from pydantic import TypeAdapter, ValidationError
 
 from guards.core.lease_state import LastRun, LeaseState, Pace, RemediationRecord
+from guards.core.request_record import RequestRecord
 from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.kube import legacy
@@ -24,6 +25,7 @@ PREFIX = "capi-rollout/"
 BUDGET, INTENT, OUTCOME, PROGRESS, PACE, LAST_COPIES = (
     PREFIX + name for name in ("budget", "intent", "outcome", "progress", "pace", "last-copies")
 )
+REQUEST = f"{PREFIX}request"
 
 LIMIT = 64 * 1024
 """The size limit in bytes of all state annotations together.
@@ -138,6 +140,15 @@ def lease_state_of(lease: Object) -> LeaseState:
     )
 
 
+def request_record_of(lease: Object) -> RequestRecord:
+    """Parse the record of what was asked for, which is no part of the holder's state. Raises Malformed."""
+    return _load(lease, REQUEST, RequestRecord) or RequestRecord()
+
+
+def request_annotation(record: RequestRecord) -> dict[str, str]:
+    return {REQUEST: _adapter(RequestRecord).dump_json(record, exclude_defaults=True).decode()}
+
+
 def _paces(lease: Object) -> dict[str, Pace]:
     """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
@@ -219,6 +230,9 @@ def _malformed(lease: Object, key: str, problem: str) -> Malformed:
     lease_of = f"kubectl -n {namespace} get lease {name} -o yaml --show-managed-fields"
     if key == PROGRESS:
         mend = f"it holds a run's progress and can be removed: kubectl -n {namespace} annotate lease {name} {key}-"
+    elif key == REQUEST:
+        remove = f"kubectl -n {namespace} annotate lease {name} {key}-"
+        mend = f"it holds the last request and can be removed, which forgets a stop: {remove}"
     elif key == OUTCOME:
         mend = f"it holds the last run's outcome: restore it ({lease_of} shows the writers)"
     else:

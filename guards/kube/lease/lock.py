@@ -270,7 +270,8 @@ class LeaseLock:
         lease_state_of(lease)  # raises Malformed: never take over an unreadable Lease
         body = self._stamped(lease)
         body["spec"]["acquireTime"] = self._now()
-        body["spec"]["leaseTransitions"] = (whole(lease, "spec", "leaseTransitions") or 0) + 1
+        transitions = whole(lease, "spec", "leaseTransitions")  # None if it has never had a holder
+        body["spec"]["leaseTransitions"] = 0 if transitions is None else transitions + 1
         return body
 
     def _stamped(self, lease: Object) -> Object:

@@ -7,7 +7,11 @@ from tests.meta.seeded.bug import Bug
 
 TRIGGER, EVENTS, BACKSTOP = "workflows/sensor.py", "workflows/manifests/events.py", "workflows/manifests/backstop.py"
 RBAC, ACCESS, SITE = "workflows/manifests/rbac.py", "guards/kube/access.py", "workflows/site/keys.py"
-UNATTENDED, LOOK, FLAGS = "guards/core/rollout/resync.py", "guards/runner/backstop.py", "guards/flags.py"
+UNATTENDED, LOOK, FLAGS = (
+    "guards/core/requests/lost_events.py",
+    "guards/runner/backstop/lost_events.py",
+    "guards/flags.py",
+)
 T, U, L = (
     "tests/workflows/manifests/test_trigger.py::",
     "tests/guards/core/rollout/test_unattended.py::",

@@ -4,13 +4,13 @@ change triggered one.
 
 from collections.abc import Iterator
 
-from guards.core.rollout.resync import ControlPlaneGeneration, Need, judge
+from guards.core.requests.lost_events import ControlPlaneGeneration, Need, judge
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import instant, items, label, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.runner.backstop import read_generation
+from guards.runner.backstop.lost_events import read_generation
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import MARK
 from guards.shared.resources import EVENT_BUSES

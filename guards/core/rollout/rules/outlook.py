@@ -16,6 +16,8 @@ from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import Turn, is_any_unavailable, plan, wanted
 from guards.core.poll import Poll, is_ready
 from guards.core.rollout.rules.repair import needs_an_operator
+from guards.core.rollout.rules.stopping import stop_reached
+from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Finding
 from guards.core.wording import few
 from guards.parameters import BudgetScope, Scope
@@ -40,7 +42,27 @@ def has_work(poll: Poll) -> bool:
 
     This can be true even when all machines are up to date.
     """
+    if poll.memory.workflow.is_stopping and stop_reached(poll):
+        return True  # a held scale-down must not let it succeed
     return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
+
+
+def scopes_with_work(poll: Poll) -> set[Scope]:
+    """Return the scopes in which a machine is still to be replaced or removed, or a replacement is open."""
+    scopes: set[Scope] = {pool.scope for pool in poll.pools if is_outdated(poll.snapshot, pool)}
+    scopes.update(turn.pool.scope for turn in plan(poll))
+    scopes.update(record.scope for record in open_replacements(poll) if record.departed_at)
+    return scopes
+
+
+def has_work_left(poll: Poll) -> bool:
+    return bool(scopes_with_work(poll))
+
+
+def next_scope(poll: Poll) -> Scope:
+    """Return the smallest scope that covers the work that is left."""
+    scopes = {turn.pool.scope for turn in plan(poll)} | {record.scope for record in open_replacements(poll)}
+    return Scope.WORKERS if scopes == {Scope.WORKERS} or poll.snapshot.unsupported_control_plane else Scope.ALL
 
 
 def _has_due_hooks(poll: Poll) -> bool:
@@ -55,6 +77,8 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     """Return why the run cannot finish this step however long it waits; None if it can."""
     if not poll.parameters.enforce or wanted(poll, step):
         return None
+    if poll.memory.workflow.is_stopping:
+        return stop_reached(poll)
     if poll.parameters.repair:
         return needs_an_operator(poll)
     if refused := _impossible_retry(poll):

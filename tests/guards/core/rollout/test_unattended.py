@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.rollout.resync import ControlPlaneGeneration, Need, judge
+from guards.core.requests.lost_events import ControlPlaneGeneration, Need, judge
 from tests.support.core.builders import NOON
 
 LOST = ControlPlaneGeneration(

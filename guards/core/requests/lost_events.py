@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
+from guards.core.request_record import RequestRecord
 from guards.shared.naming import CLUSTER_LABEL, RUN_KEPT, triggered_workflow
 
 
@@ -49,6 +50,10 @@ class ControlPlaneGeneration:
         should have triggered.
         """
         return triggered_workflow(self.name, self.uid, self.generation)
+
+    def is_in(self, record: RequestRecord) -> bool:
+        """Return whether the record shows that this generation needs no triggered run, even if no Workflow is left."""
+        return record.control_plane_uid == self.uid and record.generation >= self.generation
 
     def __str__(self) -> str:
         return f"{self.kind} {self.namespace}/{self.name} generation {self.generation}"

@@ -1,13 +1,8 @@
-"""The `backstop` step: check each namespace once and start the runs whose trigger event was lost.
-
-A failed read or create is logged and fails the step, but does not prevent other runs from being started.
-"""
+"""Check the control planes of each namespace, and start the runs whose trigger event was lost."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
-from guards.core.rollout.resync import ControlPlaneGeneration, Need, StartDecision, judge
-from guards.core.verdict import Result
+from guards.core.requests.lost_events import ControlPlaneGeneration, Need, StartDecision, judge
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
 from guards.kube.argo.triggered import triggered_run
@@ -15,46 +10,20 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.served import first_served
 from guards.kube.errors import Conflict, KubeError, Malformed, NotFound
 from guards.kube.fields import is_deleting, items, label, required, spec_changed_at, text, whole
+from guards.kube.lease.lock import Unreadable
+from guards.kube.lease.requests import read_record
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.output.journal import Journal
-from guards.parameters import BackstopParameters
+from guards.parameters import BackstopParameters, Parameters
+from guards.runner.backstop.reports import Report, failed
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 
-_NEXT = {
-    Exit.UNREACHABLE: "the next resync retries",
-    Exit.FORBIDDEN: "next: kubectl apply -k overlay/management/capi-rollout",
-}
 
-
-@dataclass(frozen=True, slots=True)
-class Report:
-    """The outcome of checking one control plane or one namespace for a rollout whose trigger event was lost."""
-
-    text: str
-    exit: Exit = Exit.DONE
-    started: bool = False
-
-
-def run_backstop(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: BackstopParameters) -> Result:
-    """Check every namespace once, and start the runs whose trigger event was lost.
-
-    If anything fails, the result has the exit code of the first failure.
-    """
-    reports = []
-    for entry in parameters.control_planes or [f"{each}/{TALOS_CONTROL_PLANE}" for each in parameters.namespaces]:
+def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[Report]:
+    of_talos = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
+    for entry in parameters.control_planes or of_talos:
         namespace, _, kind = entry.partition("/")
-        for report in _namespace(cluster, clock, parameters, namespace, kind):
-            journal.line(clock.now(), report.text)
-            reports.append(report)
-    return journal.end(clock.now(), _ending(reports))
-
-
-def _ending(reports: list[Report]) -> Result:
-    wrong = [report for report in reports if report.exit]
-    worth_saying = [*wrong, *(report for report in reports if report.started)]
-    quiet = f"nothing to start: {'; '.join(report.text for report in reports)}"
-    return Result(wrong[0].exit if wrong else Exit.DONE, "; ".join(report.text for report in worth_saying) or quiet)
+        yield from _namespace(cluster, clock, parameters, namespace, kind)
 
 
 def _namespace(
@@ -66,7 +35,7 @@ def _namespace(
     try:
         found = first_served(adapters, lambda each: cluster.list(each.kind, namespace, "", read_generation))
     except KubeError as error:
-        yield _failed(f"{kind}s in {namespace}", error)
+        yield failed(f"{kind}s in {namespace}", error)
         return
     if not found:
         yield Report(f"no {kind} in namespace {namespace}")
@@ -74,20 +43,23 @@ def _namespace(
         yield (
             _one(cluster, clock, parameters, generation)
             if isinstance(generation, ControlPlaneGeneration)
-            else _failed("unreadable", generation)
+            else failed("unreadable", generation)
         )
 
 
 def _one(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
 ) -> Report:
-    if f"{generation.namespace}/{generation.cluster}" in parameters.skip_clusters:
+    name = f"{generation.namespace}/{generation.cluster}"
+    if name in parameters.skip_clusters:
         return Report(f"{generation} has `trigger: false`")
     try:
+        if name in parameters.clusters and _is_recorded(cluster, generation):
+            return Report(f"{generation} needs no further run")
         decision = judge(generation, _exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
         return _follow(cluster, parameters, generation, decision)
-    except KubeError as error:
-        return _failed(str(generation), error)
+    except (KubeError, Unreadable) as error:
+        return failed(str(generation), error)
 
 
 def _follow(
@@ -111,7 +83,7 @@ def _follow(
         cluster.create(WORKFLOW, namespace, triggered_run(generation.run, namespace, values, parameters.instance_id))
     except Conflict:
         return Report(f"{generation} already has run {generation.run}")
-    return Report(f"{seen}: started {generation.run}", started=True)
+    return Report(f"{seen}: started {generation.run}", is_news=True)
 
 
 def _exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
@@ -122,9 +94,9 @@ def _exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
     return True
 
 
-def _failed(what: str, error: KubeError) -> Report:
-    following = _NEXT.get(error.exit)
-    return Report(f"{what}: {error}" + (f"; {following}" if following else ""), error.exit)
+def _is_recorded(cluster: ManagementCluster, generation: ControlPlaneGeneration) -> bool:
+    record = read_record(cluster, Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace))
+    return generation.is_in(record)
 
 
 def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:

@@ -1,0 +1,151 @@
+"""Decide whether anybody has asked for a run. A person always has, but an event may only have been repeated."""
+
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.lease_state import LastRun
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll
+from guards.core.request_record import (
+    Ending,
+    Origin,
+    RequestRecord,
+    RolloutRequest,
+    Submission,
+    control_plane_of,
+    is_of_run,
+    known_generation,
+    specs_of,
+    with_generation,
+    with_request,
+)
+from guards.core.requests.continuation import count_outdated, fruitless_runs, next_run_name
+from guards.core.rollout.rules.outlook import has_work_left
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.verdict import Decision, Finding, Result
+from guards.exits import Exit
+from guards.parameters import Scope
+from guards.shared.naming import RUN_KEPT
+from guards.shared.remedies import new_run
+from guards.shared.rules import RuleId
+
+
+def declined(poll: Poll, record: RequestRecord, run: Submission, last: LastRun | None) -> Result | None:
+    """Return the result of a run that must not begin, or None. `last` is the result that the Lease keeps."""
+    if is_of_run(record, run.uid):
+        return None  # preflight runs again after a lost pod and after each wait
+    if run.origin is Origin.BACKSTOP and run.name != next_run_name(poll.snapshot, record):
+        return _superseded(poll, "a commit, a stop or another run came after the backstop had created this run")
+    pool = control_plane_of(poll.snapshot)
+    if run.origin is not Origin.TRIGGER or pool is None:
+        return None
+
+    generation = int(poll.parameters.tcp_generation)
+    if generation <= known_generation(record, poll.snapshot) or _has_had_a_run(pool, generation, run, last):
+        return _superseded(poll, f"generation {generation} has had its run or its stop, so this event starts nothing")
+    if not (poll.parameters.enforce or poll.parameters.max_remediations):
+        return None  # it only watches
+    if not poll.snapshot.cluster.control_plane_initialized or not has_work_left(poll):
+        return None  # it finds nothing to do, and says so
+    if _predates_a_stop(pool, record, run):
+        return _refused(poll, "stopped", f"the rollout was stopped after {pool} had changed, so it stays held")
+    if doubt := _why_possibly_repeated(poll, pool, record, run):
+        return _refused(poll, "not-requested", f"this event may be a repeated one, so the rollout stays held: {doubt}")
+    return None
+
+
+def _has_had_a_run(pool: Pool, generation: int, run: Submission, last: LastRun | None) -> bool:
+    """Find a run that recorded no request for the generation: that of an earlier release, or of an earlier commit."""
+    if last is None or last.run == run.uid:
+        return False
+    if last.workflow == run.name:
+        return True
+    had_ended = last.exit is not None and last.at < run.created_at
+    return had_ended and last.generations.get(pool.uid, 0) >= generation
+
+
+def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool:
+    if record.stopped_at is None:
+        return False
+    if record.ending is Ending.STOPPED and record.control_plane_uid not in ("", pool.uid):
+        return True  # a restore makes an old change look new
+    return min(run.created_at, pool.changed_at or run.created_at) < record.stopped_at
+
+
+def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: Submission) -> str:
+    # A run that is terminated in the queue records nothing. Only its Workflow rejects the event, until that expires.
+    if pool.changed_at and run.created_at - pool.changed_at >= RUN_KEPT:
+        return f"{pool} has not changed for {RUN_KEPT.days} days"
+    if known_generation(record, poll.snapshot):
+        return ""
+    if pool.changed_at is None:
+        return f"no earlier run is recorded, and neither is the time at which {pool} changed"
+    if not is_outdated(poll.snapshot, pool):
+        return f"no earlier run is recorded, and {pool} is up to date"
+    return ""
+
+
+def overtaken(poll: Poll, record: RequestRecord) -> Result | None:
+    """Refuse a run of the backstop if a commit has come between its preflight and its first supervising step."""
+    request = record.request
+    if request is None or not is_of_run(record, poll.parameters.workflow_uid):
+        return None
+    if request.submission.origin is not Origin.BACKSTOP or _has_its_specs(request, poll.snapshot):
+        return None
+    return _refused(poll, "new-run", "the specs have changed since the backstop started this run")
+
+
+def _has_its_specs(request: RolloutRequest, snapshot: Snapshot) -> bool:
+    specs = specs_of(snapshot)
+    if request.scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
+        return False
+    return request.scope is Scope.CONTROL_PLANE or specs.workers == request.specs.workers
+
+
+def _superseded(poll: Poll, why: str) -> Result:
+    cluster = poll.snapshot.cluster
+    return Result(Exit.DONE, f"superseded: Cluster {cluster.namespace}/{cluster.name}: {why}", Decision.SUPERSEDED)
+
+
+def _refused(poll: Poll, rule: RuleId, why: str) -> Result:
+    start = new_run(commands.submit(poll), text="start a run if you want the rollout")
+    result = Result.failed(Exit.REFUSED, Finding(rule, why, remedies=(start,)), label=Decision.REFUSED.value)
+    return replace(result, decision=Decision.REFUSED)
+
+
+def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+    """Return the record in which the run's event is used up. The earlier request and its ending stay."""
+    if run.origin is not Origin.TRIGGER:
+        return record
+    generation = int(poll.parameters.tcp_generation)
+    is_new = generation > known_generation(record, poll.snapshot)
+    if is_new and record.ending is not Ending.STOPPED and has_work_left(poll):
+        record = replace(record, ending=Ending.FAILED)  # or `backstop: all` would start what was declined
+    return with_generation(record, poll.snapshot, generation)
+
+
+def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
+    """Return the record with this run's request."""
+    if is_of_run(record, run.uid):
+        return record
+    snapshot, parameters = poll.snapshot, poll.parameters
+    asked_scope, fruitless = parameters.scope, 0
+    if run.origin is Origin.BACKSTOP:
+        asked_scope = record.request.asked_scope if record.request else Scope.ALL
+        fruitless = fruitless_runs(snapshot, record)
+    request = RolloutRequest(
+        submission=run,
+        began_at=snapshot.server_time,
+        scope=parameters.scope,
+        asked_scope=asked_scope,
+        specs=specs_of(snapshot),
+        is_repair=parameters.repair or bool(parameters.repair_machines),
+        outdated=count_outdated(snapshot),
+        fruitless=fruitless,
+    )
+    record = with_request(record, snapshot, request)
+    if parameters.tcp_generation:  # a later generation has a run of its own, to which this one may yield
+        return with_generation(record, snapshot, int(parameters.tcp_generation))
+    if request.scope is Scope.ALL and not request.is_repair:  # it does all that a triggered run would
+        return with_generation(record, snapshot)
+    return record

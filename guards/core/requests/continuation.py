@@ -1,0 +1,143 @@
+"""Decide which run the backstop may start for a Cluster that has work left, and no active run."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.plan import plan
+from guards.core.lease_state import LeaseState
+from guards.core.model import Snapshot
+from guards.core.poll import Poll, is_available
+from guards.core.request_record import (
+    HARMLESS,
+    Ending,
+    Origin,
+    RequestRecord,
+    RolloutRequest,
+    control_plane_of,
+    fingerprint,
+    known_generation,
+    specs_of,
+    with_generation,
+    with_request,
+)
+from guards.core.rollout.rules.outlook import has_work_left, next_scope, scopes_with_work
+from guards.core.rollout.tracking.completion import unfinished
+from guards.parameters import BackstopStarts, Scope
+from guards.shared.naming import name_prefix
+
+REST = timedelta(minutes=10)
+"""How long a change must be left alone before it counts as complete. A later sync wave may change the control plane."""
+MOST_FRUITLESS = 2
+"""The backstop gives up after this many of its runs in a row have replaced nothing."""
+
+
+def after_a_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
+    """Note since when work has waited. If there is none, close the request, so that it covers no later work."""
+    snapshot = poll.snapshot
+    if has_work_left(poll):
+        return replace(record, waiting_since=record.waiting_since or snapshot.server_time)
+    if not has_rested(snapshot) or unfinished(snapshot, poll.scopes_with_pools):
+        return replace(record, waiting_since=None)  # a failure stands until its machines are back
+    return with_generation(with_request(record, snapshot, None), snapshot)
+
+
+def arguments_of_next_run(
+    poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts
+) -> dict[str, str] | None:
+    """Return the arguments of the run that has been asked for, or None. Preflight must still agree to it."""
+    snapshot, request = poll.snapshot, record.request
+    if starts is BackstopStarts.LOST_EVENTS:
+        return None
+    if record.cluster_uid != snapshot.cluster.uid or snapshot.restored:
+        return None  # there is no record, or it may be older than a stop
+    if record.started == next_run_name(snapshot, record):
+        return None  # that run has ended before its preflight, so a person may have terminated it
+    if request and not _may_be_followed(request, record, snapshot, lease_state):
+        return None
+
+    if starts is BackstopStarts.ALL and _is_a_new_change(poll, record) and _is_calm(poll):
+        return _arguments_for_a_change(poll, record)
+    if request and record.ending in HARMLESS and (scope := _recorded_scope(poll, request)):
+        return {**request.submission.arguments, "scope": scope.value}
+    return None
+
+
+def _may_be_followed(
+    request: RolloutRequest, record: RequestRecord, snapshot: Snapshot, lease_state: LeaseState
+) -> bool:
+    if request.is_repair or request.submission.origin is Origin.OWN_WORKFLOW:
+        return False
+    if lease_state.progress_run == request.submission.uid and lease_state.progress and lease_state.progress.restored:
+        return False
+    return fruitless_runs(snapshot, record) < MOST_FRUITLESS
+
+
+def _recorded_scope(poll: Poll, request: RolloutRequest) -> Scope | None:
+    """Return the part of the request that still has its specs, if that has work left."""
+    specs = specs_of(poll.snapshot)
+    scope = request.scope
+    if scope is not Scope.WORKERS and specs.control_plane != request.specs.control_plane:
+        return None
+    if scope is not Scope.CONTROL_PLANE and specs.workers != request.specs.workers:
+        if scope is Scope.WORKERS:
+            return None
+        scope = Scope.CONTROL_PLANE
+    return scope if scope is Scope.ALL or scope in scopes_with_work(poll) else None
+
+
+def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
+    """Return whether the work is a commit to workers or a rotation, and not what a person or a failure has left."""
+    if record.ending in (Ending.STOPPED, Ending.FAILED):
+        return False
+    pool = control_plane_of(poll.snapshot)
+    if pool and pool.generation > known_generation(record, poll.snapshot):
+        return False  # that is for the trigger
+    request = record.request
+    if request is None or request.asked_scope is Scope.ALL:
+        return True
+    return scopes_with_work(poll) == {request.asked_scope}  # a person has left the other machines out
+
+
+def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]:
+    request = record.request
+    if request is None:
+        return {"scope": next_scope(poll).value}
+    scope = next_scope(poll) if request.asked_scope is Scope.ALL else request.asked_scope
+    # Only a run that has not finished its work passes on its limits.
+    limits = {} if record.ending is Ending.SUCCEEDED else request.submission.arguments
+    return {**limits, "scope": scope.value}
+
+
+def _is_calm(poll: Poll) -> bool:
+    snapshot = poll.snapshot
+    if poll.parameters.enforce and not plan(poll):
+        return False  # only a replacement is open, such as one by a MachineHealthCheck
+    return has_rested(snapshot) and all(is_available(machine) for machine in snapshot.machines)
+
+
+def has_rested(snapshot: Snapshot) -> bool:
+    return all(snapshot.server_time - pool.changed_at >= REST for pool in snapshot.pools if pool.changed_at)
+
+
+def count_outdated(snapshot: Snapshot) -> int:
+    return sum(bool(machine.outdated) for machine in snapshot.machines)
+
+
+def fruitless_runs(snapshot: Snapshot, record: RequestRecord) -> int:
+    """Count the backstop's latest runs that have replaced nothing."""
+    request = record.request
+    if request is None or request.submission.origin is not Origin.BACKSTOP:
+        return 0
+    if record.ending is Ending.HOLD or count_outdated(snapshot) < request.outdated:
+        return 0
+    if specs_of(snapshot).workers != request.specs.workers and request.scope is not Scope.CONTROL_PLANE:
+        return 0  # the numbers are those of two different commits
+    return request.fruitless + 1
+
+
+def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
+    """Name the backstop's run after what its decision rests on, so that preflight sees whether that still holds."""
+    earlier_run = record.request.submission.uid if record.request else ""
+    specs = specs_of(snapshot)
+    grounds = [snapshot.cluster.uid, earlier_run, str(record.ending), str(record.waiting_since)]
+    return name_prefix(snapshot.cluster.name) + fingerprint(*grounds, specs.control_plane, specs.workers)

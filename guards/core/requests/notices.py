@@ -1,0 +1,132 @@
+"""What the backstop announces: a run that has stopped polling, and work that waits for a person."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from guards.core.explain.certificates import expiry_note
+from guards.core.gate import commands
+from guards.core.gate.conditions.records import is_guarded
+from guards.core.lease_state import LeaseState
+from guards.core.poll import Poll, is_available
+from guards.core.request_record import ENDED, HELD, RECOVERED, Ending, RequestRecord, specs_of
+from guards.core.requests.continuation import has_rested
+from guards.core.rollout.preflight import preflight
+from guards.core.rollout.rules.last_run import last_run
+from guards.core.rollout.rules.outlook import next_scope
+from guards.core.rollout.rules.stopping import replacements_to_finish
+from guards.core.rollout.tracking.attention import REMINDER
+from guards.core.rollout.tracking.completion import work_left
+from guards.core.verdict import Finding
+from guards.core.wording import few
+from guards.exits import Exit
+from guards.shared.remedies import Remedy, Step, new_run, safe
+
+SILENCE = timedelta(minutes=15)
+"""How long a run may leave its Lease unchanged. It writes it every 15 seconds."""
+START = timedelta(minutes=40)
+"""How long a run may take to its first poll, and commits may keep coming. Two more passes still fit into the hour."""
+WEEKLY = timedelta(days=7)
+
+_HOW_IT_ENDED = {
+    Ending.FAILED: "the last run failed",
+    Ending.STOPPED: "the rollout was stopped",
+    Ending.CHANGED: "the last run left a later change to the next one",
+    Ending.LOST_POD: "the last run lost its pod",
+    Ending.FULL: "the last run's Workflow was full",
+    Ending.HOLD: "the last run ended at the hold annotation",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    topic: str
+    """What identifies it from one pass to the next."""
+    findings: tuple[Finding, ...]
+    is_deliberate: bool = False
+    """Whether a person has chosen this state. It then pages nobody, and is repeated only weekly."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedRun:
+    name: str
+    uid: str
+    is_pending: bool
+    is_in_the_fleets_queue: bool
+    moved_at: datetime
+    """When its latest step began, or else when it was created."""
+
+
+def is_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
+    sent_at = record.notified.get(notice.topic)
+    # After the clock was set back, the time can be far in the future.
+    return sent_at is None or abs(now - sent_at) >= (WEEKLY if notice.is_deliberate else REMINDER)
+
+
+def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
+    return replace(record, notified={topic: at for topic, at in record.notified.items() if abs(now - at) < WEEKLY})
+
+
+def of_unfinished_runs(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> Notice | None:
+    """Report the foremost run if it shows no sign of life. A run that polls sends its own notifications."""
+    run = min(runs, key=lambda run: (run.is_pending, run.moved_at))
+    if run.is_in_the_fleets_queue:
+        return None
+    last = lease_state.outcome
+    has_polled = last is not None and last.run == run.uid
+    # A run that was queued has had its turn only since the last poll of the run before it.
+    since = max(run.moved_at, last.at) if last else run.moved_at
+    is_supervising = has_polled and last is not None and last.exit is None
+    if poll.snapshot.server_time - since < (SILENCE if is_supervising else START):
+        return None
+    state = "has stopped polling" if has_polled else "has not begun to supervise the rollout"
+    text = f"run {run.name} {state}, and has blocked every other run since {since:%Y-%m-%d %H:%M} UTC"
+    stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
+    remedies = (commands.see_explain(poll), new_run(commands.submit(poll), stop))
+    return Notice(f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),))
+
+
+def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> Notice | None:
+    """Report work that no run is going to do, with the next command."""
+    snapshot = poll.snapshot
+    if not has_rested(snapshot) and snapshot.server_time - (record.waiting_since or snapshot.server_time) < START:
+        return None  # the sync, the trigger or a person may be about to follow
+
+    needs_acknowledgement = any(last_run(poll, lease_state))
+    asked = {"scope": next_scope(poll), "acknowledge": needs_acknowledgement}
+    next_run = replace(poll, parameters=poll.parameters.model_copy(update=asked))
+    verdict = preflight(next_run, lease_state, None, None)
+    is_healthy = all(is_available(machine) for machine in snapshot.machines)
+    can_start = verdict.exit is Exit.DONE
+
+    topic, state = HELD, "a change waits for a run" if poll.parameters.enforce else "no run watches the rollout"
+    if record.ending in _HOW_IT_ENDED:
+        state = _HOW_IT_ENDED[record.ending]
+        has_changed = record.request is not None and record.request.specs != specs_of(snapshot)
+        if not has_changed or record.ending is Ending.CHANGED:
+            topic = ENDED  # the run has announced that itself
+    if needs_acknowledgement and is_healthy and can_start:
+        topic, state = RECOVERED, "the last run failed, and all machines are available again"
+    elif record.ending is Ending.HOLD and snapshot.cluster.hold is None:
+        topic, state = RECOVERED, "the hold annotation is gone, and no run continues the rollout"
+
+    is_stopped = record.ending is Ending.STOPPED
+    undone = _undone_replacements(poll, is_healthy=is_healthy)
+    left = "; ".join(filter(None, (undone, *work_left(poll, poll.scopes_with_pools), expiry_note(poll))))
+    remedies: list[Remedy] = []
+    if is_stopped and undone and can_start:
+        remedies.append(safe("finish the current machine only", commands.cli(poll, "stop", "--after-machine")))
+    # A slow host looks like a bad commit, so nobody is asked to acknowledge while a machine is down.
+    if can_start and (is_healthy or not needs_acknowledgement):
+        remedies.append(new_run(commands.submit(next_run)))
+    remedies.append(commands.see_explain(poll))
+    finding = Finding("stopped" if is_stopped else "no-run", f"{state}: {left}", remedies=tuple(remedies))
+    is_chosen = is_stopped or snapshot.cluster.hold is not None
+    return Notice(topic, (finding, *verdict.findings), is_deliberate=is_chosen and is_healthy and not undone)
+
+
+def _undone_replacements(poll: Poll, *, is_healthy: bool) -> str:
+    undone = []
+    for record in replacements_to_finish(poll):
+        if record.departed_at and (is_guarded(poll, record.pool) or not is_healthy):
+            undone.append(f"{record} waits for {record.waiting_for}")
+    return few(undone) if undone else ""

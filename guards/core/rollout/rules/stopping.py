@@ -1,0 +1,28 @@
+"""End a run that an operator has asked to stop after the current machine. Its queue of removals is empty."""
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.records import awaits_control_plane, open_replacements
+from guards.core.gate.machines.accounting import counted
+from guards.core.gate.machines.removals import removals
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.verdict import Finding
+from guards.core.wording import few
+from guards.shared.remedies import new_run
+
+
+def replacements_to_finish(poll: Poll) -> list[Replacement]:
+    """Return the open replacements that can close although no further machine goes."""
+    return [record for record in open_replacements(poll) if not awaits_control_plane(poll, record)]
+
+
+def stop_reached(poll: Poll) -> Finding | None:
+    """Return the stop once the current machine is finished. None if that was the last, so that the run succeeds."""
+    if replacements_to_finish(poll) or counted(poll) or has_running_hooks(poll):
+        return None
+    unfinished = [pool.name for pool in poll.pools if removals(poll, pool)]
+    if not unfinished:
+        return None
+    text = f"the run was stopped between two machines, so the rollout of {few(unfinished)} stays held"
+    return Finding("stopped", text, remedies=(new_run(commands.submit(poll), text="continue the rollout"),))

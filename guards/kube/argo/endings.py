@@ -1,0 +1,75 @@
+"""Tell from a run's Workflow why the run has ended. Whatever is not known to be harmless is a failure."""
+
+import re
+from datetime import datetime
+
+from guards.core.lease_state import LastRun
+from guards.core.request_record import Ending
+from guards.core.verdict import Decision, Result
+from guards.core.workflow_size import NO_ROOM
+from guards.exits import RETRIED, Exit
+from guards.kube.argo import suspensions
+from guards.kube.argo.nodes import FAILED, Step, nodes_by_id, read_steps
+from guards.kube.argo.rounds import hook_runs
+from guards.kube.argo.workflow import deadline_of, stops_after_machine
+from guards.kube.fields import instant, text
+from guards.kube.ports import Object
+
+_TOO_LARGE = re.compile(r"workflow is longer than maximum allowed size|request (entity|is) too large", re.IGNORECASE)
+"""The messages of Argo, the API server and etcd for a Workflow that cannot be stored. Argo does not document them."""
+_EXIT_CODE = re.compile(r"exit code (\d+)")
+
+
+def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, ended_at: datetime) -> Ending:
+    """`result` is what the Workflow's steps say, if anything. `stored` is the last result in the Lease."""
+    if text(workflow, "spec", "shutdown") or stops_after_machine(workflow):
+        return Ending.STOPPED
+    if result is not None and result.exit is Exit.DONE:
+        return Ending.CHANGED if result.decision is Decision.SUPERSEDED else Ending.SUCCEEDED
+    if _hides_a_failure(workflow, ended_at):
+        return Ending.FAILED
+    # A pod can be lost just after it has stored its verdict.
+    if stored and stored.run == text(workflow, "metadata", "uid") and stored.exit in (Exit.REFUSED, Exit.TIMED_OUT):
+        return _of_verdict(stored.result)
+    if result is not None and result.exit in (Exit.REFUSED, Exit.TIMED_OUT):
+        return _of_verdict(result)
+    failed = [step for step in read_steps(workflow) if step.phase in FAILED]
+    if failed:
+        return Ending.LOST_POD if all(_has_lost_its_pod(step) for step in failed) else Ending.FAILED
+    if text(workflow, "status", "phase") == "Error" and _TOO_LARGE.search(text(workflow, "status", "message")):
+        return Ending.FULL
+    return Ending.FAILED
+
+
+def _hides_a_failure(workflow: Object, ended_at: datetime) -> bool:
+    """Return whether the run has met something that needs a person, even if no pod was there to report it."""
+    if any(run.failure for run in hook_runs(nodes_by_id(workflow))):
+        return True
+    approval = suspensions.requested(workflow)
+    if approval and approval.rejected:
+        return True
+    # At its deadline, Argo ends the pods with the same signal as an eviction.
+    started_at, deadline = instant(workflow, "status", "startedAt"), deadline_of(workflow)
+    return bool(started_at and deadline and ended_at >= started_at + deadline)
+
+
+def _of_verdict(result: Result) -> Ending:
+    if result.exit is not Exit.REFUSED:
+        return Ending.FAILED
+    cause, *others = result.findings
+    if any(finding.rule not in ("", cause.rule) for finding in others):  # a note has no rule
+        return Ending.FAILED
+    if cause.rule == "hold":
+        return Ending.HOLD
+    if cause.rule == "new-run":
+        return Ending.FULL if cause.key == NO_ROOM else Ending.CHANGED
+    return Ending.FAILED
+
+
+def _has_lost_its_pod(step: Step) -> bool:
+    match = _EXIT_CODE.search(step.message)
+    if match is None:
+        return text(step.node, "type") == "Pod" and text(step.node, "phase") == "Error"  # such as "pod deleted"
+    if int(match[1]) == Exit.INTERRUPTED:
+        return step.pods > 1  # Argo retries after a signal, unless it has sent that signal itself
+    return int(match[1]) in RETRIED

@@ -1,0 +1,71 @@
+"""Read and change the RequestRecord, an annotation of the Cluster's Lease.
+
+Unlike the other annotations, it is also written by those who do not hold the Lease: preflight, `stop` and the backstop.
+They change nothing else, and the holder's writes keep it.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from guards.core.request_record import RequestRecord
+from guards.kube.access import LEASE
+from guards.kube.errors import Conflict, Malformed, NotFound
+from guards.kube.fields import mapping
+from guards.kube.lease.annotations import request_annotation, request_record_of
+from guards.kube.lease.lock import Unreadable
+from guards.kube.ports import ManagementCluster, Object
+from guards.parameters import Parameters
+from guards.shared.naming import lease_name
+
+TRIES = 8
+
+Change = Callable[[RequestRecord], RequestRecord]
+
+
+def read_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
+    """Return the record, which is empty if there is none. Raises KubeError and Unreadable."""
+    return _parsed(_lease(cluster, parameters))
+
+
+def change_record(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
+    """Store and return the changed record. After a conflict, `change` is applied to the newer one."""
+    for _ in range(TRIES - 1):
+        with suppress(Conflict):
+            return _change_once(cluster, parameters, change)
+    return _change_once(cluster, parameters, change)
+
+
+def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
+    lease = _lease(cluster, parameters)
+    before = _parsed(lease)
+    after = change(before)
+    if after == before:
+        return after
+    annotations = mapping(lease, "metadata", "annotations") | request_annotation(after)
+    body = lease | {"metadata": lease["metadata"] | {"annotations": annotations}}
+    if "resourceVersion" in lease["metadata"]:
+        cluster.update(LEASE, parameters.cluster_namespace, body)
+    else:
+        cluster.create(LEASE, parameters.cluster_namespace, body)
+    return after
+
+
+def _lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
+    """Return the stored Lease, or else a new one without a holder."""
+    namespace, name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
+    try:
+        return cluster.get(LEASE, namespace, name)
+    except NotFound:
+        return {
+            "apiVersion": f"{LEASE.group}/{LEASE.versions[0]}",
+            "kind": LEASE.name,
+            "metadata": {"name": name, "namespace": namespace},
+            "spec": {},
+        }
+
+
+def _parsed(lease: Object) -> RequestRecord:
+    try:
+        return request_record_of(lease)
+    except Malformed as error:
+        raise Unreadable(str(error)) from error

@@ -1,0 +1,45 @@
+"""The `backstop` step: one pass that compares each Cluster with its record, and starts the runs of lost events.
+
+An error fails the step and withholds the ping, but does not keep the pass from the other Clusters.
+"""
+
+from guards.core.verdict import Result
+from guards.exits import Exit
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+from guards.parameters import BackstopParameters
+from guards.runner.backstop.clusters import ClusterPass, Surroundings
+from guards.runner.backstop.lost_events import start_lost_runs
+from guards.runner.backstop.reports import Report
+
+__all__ = ["Surroundings", "run_backstop"]
+
+
+def run_backstop(
+    cluster: ManagementCluster,
+    clock: Clock,
+    journal: Journal,
+    parameters: BackstopParameters,
+    surroundings: Surroundings | None = None,
+) -> Result:
+    """Make one pass. If anything fails, the result has the exit code of the first failure."""
+    surroundings = surroundings or Surroundings()
+    reports = []
+    # The lost events come first, so that their Clusters have a run when they are compared.
+    for part in (start_lost_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, surroundings)):
+        for report in part:
+            journal.line(clock.now(), report.text)
+            reports.append(report)
+    # A missing ping is the only way left to tell a person what the pass could not.
+    if not any(report.exit or report.is_unannounced for report in reports) and (problem := surroundings.ping()):
+        reports.append(Report(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
+    return journal.end(clock.now(), _ending(reports))
+
+
+def _ending(reports: list[Report]) -> Result:
+    failures = [report for report in reports if report.exit]
+    news = [report for report in reports if report.is_news and not report.exit]
+    if not failures and not news:
+        return Result(Exit.DONE, f"nothing to start: {'; '.join(report.text for report in reports)}")
+    code = failures[0].exit if failures else Exit.DONE
+    return Result(code, "; ".join(report.text for report in (*failures, *news)))

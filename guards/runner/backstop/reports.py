@@ -1,0 +1,30 @@
+"""The lines of a pass's log."""
+
+from dataclasses import dataclass
+
+from guards.exits import Exit
+from guards.flags import BadInput
+from guards.kube.errors import KubeError
+from guards.kube.lease.lock import Unreadable
+
+_NEXT = {
+    Exit.UNREACHABLE: "the next pass retries",
+    Exit.FORBIDDEN: "next: kubectl apply -k overlay/management/capi-rollout",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """What a pass has found or done for one Cluster, control plane or namespace."""
+
+    text: str
+    exit: Exit = Exit.DONE
+    is_news: bool = False
+    """Whether it belongs in the status message of the pass."""
+    is_unannounced: bool = False
+    """Whether a person is needed, and no receiver has been told."""
+
+
+def failed(subject: str, error: KubeError | Unreadable | BadInput) -> Report:
+    following = _NEXT.get(error.exit)
+    return Report(f"{subject}: {error}" + (f"; {following}" if following else ""), error.exit)

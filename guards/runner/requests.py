@@ -1,0 +1,96 @@
+"""Keep the RequestRecord: a run records its request in preflight, and its ending in `report`."""
+
+from datetime import datetime
+
+from guards.core.lease_state import LastRun
+from guards.core.poll import Poll
+from guards.core.request_record import ENDED, Ending, RequestRecord, with_ending, with_notification
+from guards.core.requests.admission import after_admitting, after_declining, declined
+from guards.core.verdict import Result
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.endings import ending_of
+from guards.kube.argo.submissions import submission_of
+from guards.kube.argo.workflow import judge, stops_after_machine
+from guards.kube.errors import Forbidden, KubeError, NotFound
+from guards.kube.fields import instant, text
+from guards.kube.lease.lock import FINISHED, Unreadable
+from guards.kube.lease.requests import Change, change_record
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.parameters import Parameters
+
+
+def admit(cluster: ManagementCluster, poll: Poll, last: LastRun | None) -> Result | None:
+    """Record the run's request and return None, or return the result of a run that nobody has asked for."""
+    parameters = poll.parameters
+    workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    if stops_after_machine(workflow) or text(workflow, "spec", "shutdown"):
+        return None  # it grants no permit, and must not lift the stop
+    run = submission_of(workflow, parameters.tcp_generation)
+    result = None
+
+    def decide(record: RequestRecord) -> RequestRecord:
+        nonlocal result
+        record = with_missed_ending(cluster, parameters, record, last)
+        result = declined(poll, record, run, last)
+        return after_declining(poll, record, run) if result else after_admitting(poll, record, run)
+
+    change_record(cluster, parameters, decide)
+    return result
+
+
+def with_missed_ending(
+    cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last: LastRun | None
+) -> RequestRecord:
+    """Add the ending of a run that had no `report` step. Terminate, Delete and the size limit skip that step."""
+    if record.request is None or record.ending is not None:
+        return record
+    run = record.request.submission
+    last_seen_at = last.at if last and last.run == run.uid else record.request.began_at
+    try:
+        workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, run.name)
+    except NotFound:
+        workflow = {}
+    if text(workflow, "metadata", "uid") != run.uid:
+        return with_ending(record, run.uid, Ending.STOPPED, last_seen_at)  # nothing shows that it was an accident
+    if not _has_ended(workflow):
+        return record
+    ended_at = instant(workflow, "status", "finishedAt") or last_seen_at
+    result = judge(workflow, parameters.model_copy(update={"workflow_name": run.name, "workflow_uid": run.uid}))
+    return with_ending(record, run.uid, ending_of(workflow, result, last, ended_at), ended_at)
+
+
+def _has_ended(workflow: Object) -> bool:
+    return text(workflow, "status", "phase") in FINISHED or bool(text(workflow, "spec", "shutdown"))
+
+
+def record_ending(
+    cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result, last: LastRun | None
+) -> str:
+    """Record why this run has ended. Return a note for its status message if that failed."""
+    now = _server_time(clock)
+
+    def ended(record: RequestRecord) -> RequestRecord:
+        workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        return with_ending(record, parameters.workflow_uid, ending_of(workflow, result, last, now), now)
+
+    return _try_change(cluster, parameters, ended)
+
+
+def record_announcement(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
+    """Record that the receiver has the run's failure. If that fails, the backstop only repeats it early."""
+    _try_change(cluster, parameters, lambda record: with_notification(record, ENDED, _server_time(clock)))
+
+
+def _try_change(cluster: ManagementCluster, parameters: Parameters, change: Change) -> str:
+    """One attempt is enough, because the next run or the backstop reads a missing ending from the Workflow."""
+    try:
+        change_record(cluster, parameters, change)
+    except (Forbidden, NotFound, Unreadable):
+        return ""  # the Cluster has no Lease, or the run has failed with the same error
+    except KubeError as error:
+        return f"the end of the run could not be recorded: {error}"
+    return ""
+
+
+def _server_time(clock: Clock) -> datetime:
+    return clock.now() + clock.server_ahead()
