@@ -272,7 +272,7 @@ def test_needs_attention_alert_is_written_to_its_lease_only_when_it_starts_or_en
 SUSPENDED = {"memory": {"workflow": WorkflowState(suspended=True, has_slot=True)}}
 SUSPENSIONS = {
     "idle": ({}, True, False),
-    "held": ({"cp": OLD, "cluster": HOLD}, True, False),
+    "could-stop": ({"cp": OLD, "cluster": HOLD}, True, True),
     "could-grant": ({"cp": OLD}, True, True),
     "deliberate-wait": ({"cp": OLD, "windows": "20:00 6h"}, True, True),
     "outstanding-permit": ({"permits": [CP1]}, True, True),
