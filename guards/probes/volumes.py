@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from itertools import chain
+from functools import partial
 from typing import TypeVar
 
 from guards.checks.outcome import Unusable
@@ -18,8 +18,8 @@ from guards.kube.api.transport import TIMEOUT, ConnectionFailed
 from guards.kube.capi.drains import drain_timeout
 from guards.kube.errors import KubeError
 from guards.kube.fields import annotation
-from guards.kube.fields import text as text_at
 from guards.kube.ports import Object
+from guards.probes.circumstances import circumstances, deletes_nodes_at_once
 from guards.probes.context import Context
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
@@ -29,6 +29,7 @@ from guards.shared.rules import RuleId
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.contradictions import Contradiction, contradictions
 from guards.storage.copies import Copies, LastCopy, copies_of
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import RULE, Policy, Question, Unguarded, holds
@@ -75,16 +76,43 @@ def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
 
 def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each last copy, or obstacle, that a `storage` entry finds on the pool's machines."""
-    found = context.once(systems)
-    last = found if isinstance(found, str) else context.once(_last_copies_by_node)
-    yield from _outcomes(context, pool, "last-copy", last)
-    for name, text in () if isinstance(found, str) else (each for system in found for each in system.unchecked):
-        fix = safe("to have it checked, connect the cluster again", _connect(context))
-        yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, remedies=(fix,))
-    if not isinstance(found, str) and _reports_for_the_cluster(context, pool):
-        for system in found:
-            for name, text in system.warnings:
-                yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, is_warning=True)
+    copies = context.once(systems)
+    if isinstance(copies, str):
+        yield from _outcomes(context, pool, "last-copy", copies)
+        return
+    yield from _outcomes(context, pool, "last-copy", context.once(_last_copies_by_node))
+    for system in copies:
+        for name, text in system.unchecked:
+            fix = safe("to have it checked, connect the cluster again", _connect(context))
+            yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, remedies=(fix,))
+    if _reports_for_the_cluster(context, pool):
+        yield from _warnings(context, pool, copies)
+
+
+def _warnings(context: Context, pool: Pool, copies: list[Copies]) -> Iterator[Outcome]:
+    warning = partial(Outcome, "storage-setup", Status.SKIPPED, pool.reference, is_warning=True)
+    for system in copies:
+        for name, text in system.warnings:
+            yield warning(name, text)
+    for contradiction in context.once(_contradictions):
+        if not contradiction.holds:
+            yield warning(contradiction.name, contradiction.text, remedies=contradiction.remedies)
+
+
+def _contradictions(context: Context) -> Mapping[Contradiction, set[str]]:
+    """Return the Nodes with data on which an entry has each contradiction."""
+    copies = context.once(systems)
+    assert not isinstance(copies, str)
+    nodes_of: dict[Contradiction, set[str]] = {}
+    for entry, system in zip(parse_storage(context.parameters.storage), copies, strict=True):
+        for pool in context.snapshot.pools:
+            for machine in living(context.snapshot.machines_in(pool)):
+                if machine.node not in system.data_nodes:
+                    continue
+                of_machine = circumstances(context, pool, machine, _object_of(context, machine) or {})
+                for contradiction in contradictions(entry, of_machine):
+                    nodes_of.setdefault(contradiction, set()).add(machine.node)
+    return nodes_of
 
 
 def systems(context: Context) -> list[Copies] | str:
@@ -130,11 +158,11 @@ def _object_of(context: Context, machine: Machine) -> Object | None:
     return listed.get(machine.name)
 
 
-def _applies(context: Context, machine: Machine, hold: LastCopy) -> bool:
+def _applies(context: Context, pool: Pool, machine: Machine, hold: LastCopy) -> bool:
     if hold.only_blocks_drain:
         return drains_without_limit(context, machine)
-    if hold.only_on_sidero:
-        return text_at(_object_of(context, machine) or {}, "spec", "infrastructureRef", "kind") == "MetalMachine"
+    if hold.only_if_node_goes_at_once:
+        return deletes_nodes_at_once(pool)
     if hold.unless_annotated:
         return annotation(_object_of(context, machine) or {}, hold.unless_annotated) is None
     return True
@@ -195,7 +223,15 @@ def _single_claims(context: Context) -> Mapping[str | None, list[LastCopy]]:
 def _last_copies_by_node(context: Context) -> Mapping[str | None, list[LastCopy]]:
     copies = context.once(systems)
     assert not isinstance(copies, str)
-    return _by_node(chain.from_iterable(system.last for system in copies))
+    last = []
+    # These come first, because a wrong `disks` leads to wrong advice in the others.
+    for contradiction, nodes in context.once(_contradictions).items():
+        for node in nodes if contradiction.holds else ():
+            text = f"Node {node} has data, and {contradiction.text}"
+            last.append(LastCopy(node, contradiction.name, text, contradiction.remedies, "storage-setup"))
+    for system in copies:
+        last += system.last
+    return _by_node(last)
 
 
 def _by_node(last: Iterable[LastCopy]) -> Mapping[str | None, list[LastCopy]]:
@@ -215,7 +251,7 @@ def _outcomes(
         return
     for machine in living(context.snapshot.machines_in(pool)):
         for each in by_node.get(machine.node, ()):
-            if not _applies(context, machine, each):
+            if not _applies(context, pool, machine, each):
                 continue
             remedies = tuple(in_workload_cluster(one) if one.commands else one for one in each.remedies)
             yield Outcome(

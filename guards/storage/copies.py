@@ -23,8 +23,8 @@ class LastCopy:
     """`storage-setup` if nothing would be lost, but the Node's drain or steps could not finish."""
     only_blocks_drain: bool = False
     """Whether it is harmless to a Machine that skips its drain, or has a timeout for it."""
-    only_on_sidero: bool = False
-    """Whether it applies only to a Machine of Sidero Metal, which wipes every disk of a host."""
+    only_if_node_goes_at_once: bool = False
+    """Whether it applies only to a Machine whose provider deletes the Node before any deletion hook has run."""
     unless_annotated: str = ""
     """The annotation of a Machine to which it does not apply."""
 
@@ -54,6 +54,8 @@ class Copies:
     """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
     warnings: tuple[tuple[str, str], ...] = ()
     """The name and the text of each risky setting that holds nothing."""
+    data_nodes: frozenset[str] = frozenset()
+    """The Nodes on whose own disks the system keeps data."""
 
 
 def copies_of(entry: Entry, reader: Client) -> Copies:

@@ -39,6 +39,8 @@ class Profile:
     """How far the system was tested, if not completely. Shown wherever it is offered."""
     manual: str = ""
     """What a person does after a machine of which there is no record."""
+    without_drain: str = ""
+    """What happens if a Node with data is deleted without a drain. Empty if the system does not rely on one."""
 
     @property
     def changes_anything(self) -> bool:

@@ -10,6 +10,7 @@ from guards.shared.text import did_you_mean
 from workflows.exporter.changes import Change
 from workflows.exporter.no_effect import settings_without_effect
 from workflows.exporter.overlay import ROOT
+from workflows.exporter.storage_notes import contradicted_storage
 from workflows.exporter.volume_notes import doubtful_volumes
 from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
@@ -43,6 +44,7 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
     yield from _unknown_workers(site)
     yield from _misspelt_exemptions(site)
     yield from settings_without_effect(site)
+    yield from contradicted_storage(site)
     yield from doubtful_volumes(site)
 
 

@@ -190,7 +190,8 @@ removed-flag:
     kubeadm, reverting the commit is not enough.** The provider has already written the new version and flags to the workload cluster's
     `kubeadm-config` ConfigMap, so restore that before another control-plane machine joins.
 storage-setup:
-  means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild.
+  means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild. Or the entry
+    says that the disks are kept, and your provider erases them.
   do: Change the setting that the message names. **If you waive `storage-setup/NAMESPACE/NAME`, lost copies may not be rebuilt.**
 talos-config:
   means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`

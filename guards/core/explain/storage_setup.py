@@ -1,8 +1,11 @@
-"""Name a storage setting that will hold a later pool, while an operator can still correct it at leisure."""
+"""Name a storage setting that will hold a later machine, while an operator can still correct it at leisure."""
 
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.volumes import against_a_wipe, to_be_wiped
-from guards.core.gate.plan import plan
-from guards.core.outcomes import Status
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.removals import could_go
+from guards.core.gate.plan import Turn, plan
+from guards.core.outcomes import Outcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.preconditions import Probe
@@ -11,7 +14,7 @@ MOST_NAMED = 3
 
 
 def setup_ahead(poll: Poll) -> list[Finding]:
-    """Return the `storage-setup` failures of the pools that wait for their turn."""
+    """Return the `storage-setup` failures of the machines that wait for their turn."""
     if not poll.snapshot.probed.outcomes.get(Probe.STORAGE):
         return []
     turns = [turn for turn in plan(poll) if turn.pool in poll.pools]
@@ -20,8 +23,11 @@ def setup_ahead(poll: Poll) -> list[Finding]:
         reported.update(wait.key for wait in turn.waits)
 
     findings = []
-    for turn in turns[1:]:  # the first pool reports its failures as waits
-        for outcome in against_a_wipe(poll, turn.pool, to_be_wiped(poll, turn.pool)):
+    for turn in turns:
+        outcomes = against_a_wipe(poll, turn.pool, to_be_wiped(poll, turn.pool))
+        if turn is turns[0]:
+            outcomes = _beyond_the_next_removal(poll, turn, outcomes)
+        for outcome in outcomes:
             if outcome.rule != "storage-setup" or outcome.status is not Status.FAILED:
                 continue
             key = f"{outcome.rule}/{outcome.name}"
@@ -30,3 +36,13 @@ def setup_ahead(poll: Poll) -> list[Finding]:
                 text = f"will be held when its turn comes: {outcome.text}"
                 findings.append(Finding(outcome.rule, text, outcome.pool, remedies=outcome.remedies, key=key))
     return findings[:MOST_NAMED]
+
+
+def _beyond_the_next_removal(poll: Poll, turn: Turn, outcomes: list[Outcome]) -> list[Outcome]:
+    """Leave out the failures that the pool's next removal reports as waits."""
+    records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
+    if any(record.departed_at for record in records):  # the rebuild may end them
+        return []
+    next_up = could_go(poll, turn.pool, turn.removals[0]) if turn.removals else []
+    due = {(outcome.rule, outcome.name) for outcome in against_a_wipe(poll, turn.pool, next_up)}
+    return [outcome for outcome in outcomes if (outcome.rule, outcome.name) not in due]

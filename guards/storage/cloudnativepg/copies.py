@@ -14,4 +14,5 @@ def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace, nodes)
     covered = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
     last = (*last_copies(state, volumes), *blocked_drains(state, volumes))
-    return Copies(covered, last, lifted_budgets(state), tuple(shortages(state)))
+    data_nodes = frozenset(local.node for local in volumes if local.volume.claim in covered)
+    return Copies(covered, last, lifted_budgets(state), tuple(shortages(state)), data_nodes=data_nodes)

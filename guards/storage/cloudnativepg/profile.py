@@ -57,6 +57,7 @@ def profile(entry: Entry) -> Profile:
         steps={Phase.BEFORE_MACHINE: Step("record the instances on the Node's disks"), Phase.AFTER_MACHINE: after},
         reads=reads,
         changes=_deletions(entry.namespace) if wiped else (),
+        without_drain="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
         manual="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )

@@ -22,6 +22,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
     degraded = [volume for volume in state.volumes if shortage(volume)]
     return Copies(
         covered=frozenset(volume.claim for volume in state.volumes if volume.claim),
+        data_nodes=frozenset(node.name for node in state.nodes.values() if node.pools),
         last=last,
         missing=tuple(Shortage(shortage(volume), holds.look_at(state, volume)) for volume in degraded),
         warnings=tuple(setup.warnings(state, entry.disks, has_snapshots=bool(snapshots))),

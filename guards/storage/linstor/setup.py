@@ -60,16 +60,14 @@ def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tup
 
 
 def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
+    if _policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
+        yield _on_a_talos_control_plane(node, disks)
     if _policy(node) == "Evacuate" and not node.is_live:
         text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
         fix = safe(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
         yield _setup(node, "linstor/offline-evacuation", text, fix)
     if not node.pools:  # it has nothing to rebuild
         return
-    if disks is Disks.KEPT:
-        text = f"the entry has disks: kept, but Sidero wipes every disk of {node.name}"
-        fix = safe("set disks: wiped in the linstor entry, export and sync")
-        yield replace(_setup(node, "linstor/kept", text, fix), only_on_sidero=True)
     if node.satellite is None or node.satellite.policy not in ("Retain", "Delete", "Evacuate"):
         text = f"{node.name} has no LinstorSatellite with a known deletionPolicy, so its pools may not come back"
         look = inspection("find out why", f"kubectl get {LINSTOR_SATELLITES}")
@@ -80,12 +78,25 @@ def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
         yield from _registered_anew(node, node.satellite, disks)
 
 
+def _on_a_talos_control_plane(node: Node, disks: Disks) -> LastCopy:
+    """Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks."""
+    text = (
+        f"the Talos provider deletes Node {node.name} before Piraeus can evacuate it, so the deletion would never end, "
+        "and etcd would stay one member short"
+    )
+    policy = "Delete" if disks is Disks.WIPED else "Retain"
+    fix = safe(f"set deletionPolicy: {policy} for the control-plane Nodes in {_CONFIGURATION}")
+    return replace(_setup(node, "linstor/control-plane", text, fix), only_if_node_goes_at_once=True)
+
+
 def _retained(node: Node, disks: Disks) -> Iterator[LastCopy]:
     """Piraeus builds a volume group or zpool only for a pool that LINSTOR does not know yet."""
     lost = [pool.name for pool in node.pools.values() if not pool.is_directory]
     if disks is Disks.WIPED and lost:
         text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {', '.join(lost)} of {node.name}"
-        fix = safe(f"set deletionPolicy: Evacuate or Delete in {_CONFIGURATION} (docs/storage.md#linstor)")
+        fix = safe(
+            f"set deletionPolicy: Delete, or Evacuate for workers, in {_CONFIGURATION} (docs/storage.md#linstor)"
+        )
         yield _setup(node, "linstor/retain", text, fix)
 
 
@@ -104,7 +115,8 @@ def _registered_anew(node: Node, satellite: Satellite, disks: Disks) -> Iterator
         yield _setup(node, "linstor/pools", text, fix)
     if satellite.policy == "Delete" and disks is Disks.KEPT:
         text = f"with deletionPolicy Delete, LINSTOR forgets the replicas on the kept disks of {node.name}"
-        yield _setup(node, "linstor/delete", text, safe(f"set deletionPolicy: Retain or Evacuate in {_CONFIGURATION}"))
+        fix = safe(f"set deletionPolicy: Retain, or Evacuate for workers, in {_CONFIGURATION}")
+        yield _setup(node, "linstor/delete", text, fix)
     if satellite.policy == "Evacuate":
         text = f"Piraeus has set no deletion hook on the Machine of {node.name}, so it would go before its evacuation"
         fix = safe("use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines")

@@ -25,4 +25,10 @@ def copies(entry: Entry, reader: Client) -> Copies:
         text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
     covered = frozenset(volume.claim for volume in state.volumes.values() if volume.claim)
-    return Copies(covered, tuple(last), missing=tuple(holds.shortages(state)), unchecked=tuple(unchecked))
+    return Copies(
+        covered,
+        tuple(last),
+        missing=tuple(holds.shortages(state)),
+        unchecked=tuple(unchecked),
+        data_nodes=frozenset(node.name for node in state.nodes.values() if node.disks),
+    )

@@ -47,6 +47,7 @@ def profile(entry: Entry) -> Profile:
         changes=changes if wiped else (),
         manual="on the old Longhorn Node, disable scheduling and delete the replicas of each wiped disk, if their "
         "volumes have others; then remove that disk and add it again, or delete the Node if its name is gone",
+        without_drain=f"Longhorn's {DRAIN_POLICY} neither moves nor protects its replicas",
         tested="tried once with Longhorn's controllers and webhooks; no volume was ever attached or rebuilt",
     )
 

@@ -56,7 +56,8 @@ def copies(entry: Entry, reader: Client) -> Copies:
     if not any(reader.list(POD, namespace, TOOLBOX, is_ready)):
         pinned = [osd for osd in osds if osd.pinned]  # a portable OSD needs no step, and so no toolbox
         last += holds.of_obstacle(namespace, setup.missing_toolbox(namespace), pinned)
-    return Copies(covered, tuple(last), missing=tuple(missing))
+    data_nodes = frozenset(osd.node for osd in osds if osd.pinned)
+    return Copies(covered, tuple(last), missing=tuple(missing), data_nodes=data_nodes)
 
 
 def _covered_claims(entry: Entry, reader: Client) -> frozenset[str]:

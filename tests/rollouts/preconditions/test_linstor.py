@@ -187,31 +187,57 @@ def test_unreachable_controller_holds_every_machine(api):
     assert lab.grants == []
 
 
-def planned(lab: Live, entry=WIPED) -> list:
+def planned(lab: Live, entry=WIPED, **changes: str) -> list:
     live = replace(reader(lab), mode=Mode(enforce=True))
-    asked = parameters(enforce="true", **ENTRY | {"storage": encode_storage([entry])})
+    asked = parameters(enforce="true", **ENTRY | {"storage": encode_storage([entry])} | changes)
     live.poller.observer.parameters = asked
     return [insight for insight in of_cluster(look_ahead(live, asked)).insights if insight.rule == "storage-setup"]
 
 
 def test_evacuate_holds_each_worker_whose_machine_lacks_the_hook(api):
     set_policy(api.linstor, "Evacuate")
-    lab = Live("cp", "w", workers={"w": 4})
+    lab = Live("w", workers={"w": 4})
     for name in ("w-1", "w-3"):
         lab.machine(name).annotations[PRE_TERMINATE] = ""
         lab.touch(lab.machine(name))
     assert [insight.machine for insight in planned(lab)] == ["w-2", "w-4"]
 
 
-def test_kept_disks_hold_the_workers_only_under_sidero(api, monkeypatch):
-    def held() -> list[str]:
-        return [insight.machine for insight in planned(Live("cp", "w", workers={"w": 4}), KEPT) if insight.machine]
+def under_evacuate(api: LinstorApi, lab):
+    set_policy(api.linstor, "Evacuate")
+    for machine in lab.machines():
+        machine.annotations[PRE_TERMINATE] = ""
+        lab.touch(machine)
+    return lab
 
+
+@pytest.mark.parametrize(("provider", "held"), [("talos", CP), ("talos-community", []), ("kubeadm", [])])
+def test_evacuate_holds_a_control_plane_whose_nodes_go_at_once(api, provider, held):
+    lab = under_evacuate(api, Live("cp", "w", workers={"w": 4}, provider=provider))
+    assert [insight.machine for insight in planned(lab, controlPlaneProvider=provider)] == held
+
+
+@pytest.mark.parametrize(("waive", "is_held"), [("", True), ("storage-setup/linstor/control-plane", False)])
+def test_evacuate_keeps_every_etcd_member_unless_it_is_waived(api, waive, is_held):
+    lab = under_evacuate(api, OnLinstor(api, "cp"))
+    lab.roll(300, waive=waive)
+    assert (lab.removed == []) is is_held
+
+
+def test_setting_of_the_last_worker_is_named_before_the_first_goes(api):
+    api.linstor.nodes["w-4"].policy = "Retain"
+    lab = OnLinstor(api, "w")
+    pages_before_the_first_removal = []
+    lab.on_removal("w-1", lambda: pages_before_the_first_removal.extend(lab.urgent))
+    lab.roll(300)
+    (page,) = pages_before_the_first_removal
+    assert "[storage-setup]" in page.text
+
+
+def test_kept_disks_under_sidero_hold_the_machines_with_pools(api):
     set_policy(api.linstor, "Retain")
-    assert held() == WORKERS
-    of_metal3 = {"spec": {"infrastructureRef": {"kind": "Metal3Machine"}}}  # the simulator has only Sidero's kinds
-    monkeypatch.setattr("guards.probes.volumes._object_of", lambda *_: of_metal3)
-    assert held() == []
+    insights = planned(Live("cp", "w", workers={"w": 4}), KEPT)
+    assert [insight.machine for insight in insights if insight.machine] == WORKERS
 
 
 def test_plan_shows_each_warning_once(api):

@@ -87,3 +87,27 @@ def test_export_doubts_that_a_system_on_the_machines_is_external(warnings, drive
     line = {"driver": driver, "data": data}
     text = warnings("export", enforce=True, preconditions={"allVolumes": True}, volumes=[line])
     assert ("keeps its data on the machines" in text) is warns
+
+
+@pytest.mark.parametrize("kind", ["rook", "longhorn", "cloudnativepg", "linstor"])
+def test_export_warns_of_kept_disks_under_sidero(warnings, kind):
+    assert f"storage-setup/{kind}/kept" in warnings("export", enforce=True, storage=[{"kind": kind, "disks": "kept"}])
+
+
+def test_export_accepts_kept_disks_under_another_provider(warnings):
+    metal3 = {"version": "v1beta1", "machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
+    cluster = {"infrastructure": [metal3], "storage": [{"kind": "rook", "disks": "kept"}]}
+    assert "storage-setup" not in warnings("export", cluster, enforce=True)
+
+
+@pytest.mark.parametrize(
+    ("enabled", "parameters", "count"),
+    [(True, {}, 1), (False, {}, 0), (True, {"remediate": "reboot"}, 0), (True, {"maxRemediations": 0}, 0)],
+)
+def test_export_warns_once_if_remediation_may_delete_data(warnings, enabled, parameters, count):
+    storage = [{"kind": "rook", "disks": "wiped"}, {"kind": "linstor", "disks": "wiped"}]
+    text = warnings(
+        "export", {"parameters": parameters}, enforce=True, storage=storage, remediation={"enabled": enabled}
+    )
+    assert text.count("remediate: reboot") == count
+    assert "storage-setup" not in text

@@ -15,7 +15,7 @@ from guards.shared.sentences import advised
 from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, LastCopy, copies_of
-from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, ready
+from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 
 def copies(world: World) -> Copies:
@@ -260,3 +260,9 @@ def test_deleting_data_outside_of_one_namespace_needs_consent(namespace: str, as
     assert [each.resources[0] for each in grants if each.amounts_to_admin] == asked
     assert [each.resources[0] for each in grants if not each.namespace and "jobs" not in each.resources] == asked
     assert [grant.namespace for grant in grants if "jobs" in grant.resources] == [namespace]
+
+
+def test_only_the_nodes_of_its_instances_have_data() -> None:
+    world = World().cluster("w1", "w2")
+    world.claim("cache", {"local": {}} | on("w3"))
+    assert copies(world).data_nodes == {"w1", "w2"}

@@ -26,7 +26,8 @@ def held(client):
     def held(rule: str = "last-copy", entry=WIPED) -> set[str]:
         holds = [hold for hold in copies_of(entry, client).last if hold.rule == rule]
         assert all(hold.remedies for hold in holds)
-        return {f"{hold.node} {hold.name}" for hold in holds if not hold.only_on_sidero and not hold.unless_annotated}
+        holds = [hold for hold in holds if not hold.only_if_node_goes_at_once and not hold.unless_annotated]
+        return {f"{hold.node} {hold.name}" for hold in holds}
 
     return held
 

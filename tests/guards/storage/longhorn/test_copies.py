@@ -254,3 +254,10 @@ def test_eviction_that_cannot_end_matters_only_to_a_drain_without_a_timeout(disk
     assert [each.node for each in last if each.only_blocks_drain] == nodes.split()
     assert held(world) == ["w1 app/data"] * (disks is Disks.WIPED and nodes == "w1")
     assert all(each.only_blocks_drain == (each.rule == "storage-setup") for each in last)
+
+
+def test_only_a_node_with_disks_has_data() -> None:
+    world = World(Disks.KEPT)
+    world.nodes["w1"]["spec"]["disks"] = {}
+    world.nodes["w1"]["status"]["diskStatus"] = {}
+    assert world.copies().data_nodes == {"w2", "w3"}

@@ -163,3 +163,8 @@ def test_copies_are_missing_by_cephs_codes_even_if_they_are_muted(code: str, mis
     ceph = {"health": "HEALTH_OK", "details": {code: {"message": "why"}}}
     shortages = found(Disks.KEPT, CephCluster=[{"metadata": {}, "status": {"ceph": ceph}}]).missing
     assert [each.text.endswith(f"{code} (why)") for each in shortages] == [True] * missing
+
+
+def test_only_a_pinned_osd_has_its_data_on_a_node() -> None:
+    assert found(Disks.KEPT, Pod=[TOOLS, OSD]).data_nodes == {"a"}
+    assert found(Disks.KEPT, Pod=[TOOLS, PORTABLE]).data_nodes == set()

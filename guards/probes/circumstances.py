@@ -1,0 +1,65 @@
+"""Read how a machine would be removed, for `guards.storage.contradictions`."""
+
+from guards.core.model import Machine, Pool
+from guards.kube.access import INFRASTRUCTURE, METAL3
+from guards.kube.capi.control_planes.talos import TALOS
+from guards.kube.errors import Forbidden, NotServed
+from guards.kube.fields import mapping, text
+from guards.kube.ports import Object
+from guards.parameters import Remediate
+from guards.probes.context import Context
+from guards.shared.remedies import safe
+from guards.shared.storage import Disks
+from guards.storage.contradictions import BY_SIDERO, Circumstances, Erasure
+
+_MODE = "automatedCleaningMode"
+
+
+def circumstances(context: Context, pool: Pool, machine: Machine, item: Object) -> Circumstances:
+    """`item` is the Machine's object. Raises KubeError."""
+    parameters = context.parameters
+    return Circumstances(
+        erasure=_erasure(context, mapping(item, "spec", "infrastructureRef")),
+        is_drained=not deletes_nodes_at_once(pool),
+        remediation_deletes=parameters.max_remediations > 0 and parameters.remediate is not Remediate.REBOOT,
+        health_checks=tuple(check.name for check in context.snapshot.health_checks if machine.name in check.machines),
+    )
+
+
+def deletes_nodes_at_once(pool: Pool) -> bool:
+    """Return whether the pool's provider deletes a Node together with its Machine, before any drain or hook."""
+    return pool.provider == TALOS.provider
+
+
+def _erasure(context: Context, infrastructure: Object) -> Erasure | None:
+    kind = text(infrastructure, "kind")
+    if kind == "MetalMachine":
+        return BY_SIDERO
+    if kind != "Metal3Machine":
+        return None
+    modes = _cleaning_modes(context, text(infrastructure, "name"))
+    if modes == {"disabled"}:
+        clean = safe(f"set {_MODE}: metadata in the Metal3MachineTemplate")
+        return Erasure(Disks.KEPT, "Metal3's cleaning is disabled, so a successor may find old data", (clean,))
+    keep = safe(f"set {_MODE}: disabled in the Metal3MachineTemplates of the old and the new machines")
+    if modes:
+        return Erasure(Disks.WIPED, "Metal3 cleans the disks of the host", (keep,))
+    read = safe("if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them")
+    return Erasure(Disks.WIPED, f"Metal3 cleans the disks by default, and the host's {_MODE} is unknown", (keep, read))
+
+
+def _cleaning_modes(context: Context, name: str) -> set[str]:
+    """Return the modes of a Metal3Machine and of its host. The host's counts, but Metal3 copies the other onto it."""
+    modes = set()
+    try:
+        machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "Metal3Machine"), context.namespace)
+        if mode := text(machines.get(name, {}), "spec", _MODE):
+            modes.add(mode)
+        hosts = context.listed(context.cluster.discovered(METAL3, "BareMetalHost"), context.namespace)
+    except (Forbidden, NotServed):  # only `preconditions.hosts` lets a run list the hosts
+        return modes
+    for host in hosts.values():
+        consumer = mapping(host, "spec", "consumerRef")
+        if (text(consumer, "kind"), text(consumer, "name")) == ("Metal3Machine", name):
+            modes.add(text(host, "spec", _MODE) or "metadata")
+    return modes

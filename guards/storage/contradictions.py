@@ -1,0 +1,63 @@
+"""Where a `storage` entry contradicts how machines are removed. The rules are the same for every system. No I/O."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from guards.shared.remedies import Remedy, safe
+from guards.shared.storage import Disks, Entry
+from guards.storage.profile import profile_of
+
+
+@dataclass(frozen=True, slots=True)
+class Erasure:
+    """What an infrastructure provider does to the data disks of a host that it releases."""
+
+    disks: Disks
+    text: str
+    remedies: tuple[Remedy, ...] = ()
+    """How to make it do the opposite."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Circumstances:
+    """How a machine with data can be removed."""
+
+    erasure: Erasure | None = None
+    """None for a provider of which nothing is known."""
+    is_drained: bool = True
+    remediation_deletes: bool = False
+    health_checks: tuple[str, ...] = ()
+    """The MachineHealthChecks that select it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Contradiction:
+    name: str
+    """The name by which it is waived."""
+    text: str
+    remedies: tuple[Remedy, ...] = ()
+    holds: bool = False
+    """Whether it holds the machine. Otherwise it is a warning."""
+
+
+BY_SIDERO = Erasure(Disks.WIPED, "Sidero erases every disk of a host")
+
+
+def contradictions(entry: Entry, circumstances: Circumstances) -> Iterator[Contradiction]:
+    erasure = circumstances.erasure
+    if erasure and erasure.disks is not entry.disks:
+        text = f"the {entry.kind} entry has disks: {entry.disks}, but {erasure.text}"
+        correct = safe(f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`")
+        # `kept` turns off rules that protect the data. `wiped` is right if the successor gets another host.
+        holds = entry.disks is Disks.KEPT
+        yield Contradiction(f"{entry.kind}/{entry.disks}", text, (correct, *erasure.remedies), holds)
+    if not circumstances.is_drained and (effect := profile_of(entry).without_drain):
+        text = f"the Talos provider removes a control-plane Node without a drain, so {effect}"
+        yield Contradiction(f"{entry.kind}/drain", text)
+    if circumstances.remediation_deletes:
+        text = "remediation may delete a Machine before its copies are recorded, and the storage step then fails"
+        yield Contradiction("remediation", text, (safe("set parameters: {remediate: reboot}"),))
+    for name in circumstances.health_checks:
+        text = f"MachineHealthCheck {name} may delete a machine without a permit, even if it has the last copy"
+        fix = safe(f"leave the machines with data out of the selector of MachineHealthCheck {name}")
+        yield Contradiction(f"health-check/{name}", text, (fix,))

@@ -1,0 +1,115 @@
+"""A `storage` entry that contradicts the infrastructure, or the ways in which a machine can be removed."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.explain.findings import WARNING, not_checked
+from guards.core.explain.storage_setup import setup_ahead
+from guards.core.gate.conditions.volumes import against_a_wipe
+from guards.core.model import HealthCheck
+from guards.core.poll import Poll
+from guards.kube.errors import Forbidden
+from guards.probes.prober import Prober
+from guards.shared.preconditions import Probe
+from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.storage.copies import Copies
+from tests.support.core.builders import NOON
+from tests.support.gate.polls import OLD, make_poll, record
+from tests.support.probes.workers import Stored, stored
+from tests.support.storage.cloudnativepg import KEPT
+
+UNREADABLE = "unreadable"
+
+
+class WithoutHosts(Stored):
+    def list(self, kind, *arguments):
+        if kind.name == "BareMetalHost":
+            raise Forbidden("baremetalhosts is forbidden")
+        return super().list(kind, *arguments)
+
+
+@pytest.fixture
+def probed(monkeypatch):
+    """Return a function that evaluates an entry whose system has data on one machine."""
+
+    def probed(entry=KEPT, kind="MetalMachine", *, on="w-2", modes=("", ""), health_checks=(), **state) -> Poll:
+        monkeypatch.setattr("guards.probes.volumes.systems", lambda _: [Copies(data_nodes=frozenset({f"node-{on}"}))])
+        poll = make_poll(**{"w": OLD, "preconditions": "storage", "storage": encode_storage([entry])} | state)
+        objects = []
+        for machine in poll.snapshot.machines:
+            of_machine, of_host = modes if machine.name == on else ("metadata", "metadata")
+            reference = {"kind": kind, "name": f"infra-{machine.name}"}
+            objects += [
+                stored("Machine", machine.name, spec={"infrastructureRef": reference}),
+                stored(kind, reference["name"], spec={"automatedCleaningMode": of_machine}),
+                stored("BareMetalHost", machine.uid, spec={"automatedCleaningMode": of_host, "consumerRef": reference}),
+            ]
+        cluster = WithoutHosts(objects) if UNREADABLE in modes else Stored(objects)
+        snapshot = replace(poll.snapshot, health_checks=health_checks)
+        return replace(poll, snapshot=Prober(cluster, poll.parameters, [Probe.STORAGE]).with_results(snapshot))
+
+    return probed
+
+
+def held(poll: Poll) -> list[str]:
+    outcomes = []
+    for pool in poll.snapshot.pools:
+        outcomes += against_a_wipe(poll, pool, poll.snapshot.machines_in(pool))
+    return [f"{outcome.machine} {outcome.rule}/{outcome.name}" for outcome in outcomes]
+
+
+def warnings(poll: Poll) -> list[str]:
+    names = [outcome.name for outcome in poll.snapshot.probed.outcomes[Probe.STORAGE] if outcome.is_warning]
+    assert len([finding for finding in not_checked(poll) if finding.key == WARNING]) == len(names)
+    return names
+
+
+@pytest.mark.parametrize("system", StorageKind)
+def test_kept_disks_under_sidero_hold_the_machine_with_data_until_waived(probed, system):
+    kept, waiver = Entry(system, Disks.KEPT), f"storage-setup/{system}/kept"
+    assert held(probed(kept)) == [f"w-2 {waiver}"]
+    assert held(probed(kept, waive=waiver)) == []
+    assert held(probed(kept, "TinkerbellMachine")) == []
+    assert held(probed(Entry(system, Disks.WIPED))) == []
+
+
+def test_hold_is_announced_unless_it_is_due_or_a_rebuild_may_end_it(probed):
+    assert [finding.key for finding in setup_ahead(probed())] == ["storage-setup/cloudnativepg/kept"]
+    assert setup_ahead(probed(on="w-1")) == []
+    assert setup_ahead(probed(w="old old new", records=[record("w", "w-3", departed_at=NOON)])) == []
+
+
+@pytest.mark.parametrize(
+    ("of_machine", "of_host", "is_cleaned"),
+    [
+        ("", "", True),
+        ("", "disabled", False),
+        ("", UNREADABLE, True),
+        ("disabled", UNREADABLE, False),
+        ("disabled", "metadata", True),
+        ("metadata", "disabled", True),
+    ],
+)
+def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, of_host, is_cleaned):
+    assert bool(held(probed(KEPT, "Metal3Machine", modes=(of_machine, of_host)))) is is_cleaned
+    wiped = probed(Entry(StorageKind.ROOK, Disks.WIPED), "Metal3Machine", modes=(of_machine, of_host))
+    assert (held(wiped), warnings(wiped)) == ([], [] if is_cleaned else ["rook/wiped"])
+
+
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [
+        ({}, []),
+        ({"max_remediations": 2}, ["remediation"]),
+        ({"max_remediations": 2, "cp": OLD}, ["remediation"]),
+        ({"max_remediations": 2, "remediate": "reboot"}, []),
+        ({"health_checks": (HealthCheck("all", None, ("w-1", "w-2")),)}, ["health-check/all"]),
+        ({"health_checks": (HealthCheck("stateless", None, ("w-1",)),)}, []),
+        ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "talos"}}, ["cloudnativepg/drain"]),
+        ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "kubeadm"}}, []),
+    ],
+)
+def test_removal_that_skips_a_safeguard_warns_once_and_holds_nothing(probed, state, expected):
+    poll = probed(replace(KEPT, disks=Disks.WIPED), **state)
+    assert (held(poll), warnings(poll)) == ([], expected)

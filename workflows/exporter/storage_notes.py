@@ -1,0 +1,35 @@
+"""The warnings of `export` about `storage` entries that contradict other keys of the config file."""
+
+from collections.abc import Iterator
+
+from guards.core.wording import few
+from guards.parameters import Remediate
+from guards.shared.sentences import advised
+from guards.storage.contradictions import BY_SIDERO, Circumstances, Contradiction, contradictions
+from workflows.site import Site
+from workflows.site.clusters import Cluster
+from workflows.site.storage_expansion import entries_of
+
+
+def contradicted_storage(site: Site) -> Iterator[str]:
+    """They are no errors, because only a run can see which machines have data."""
+    clusters_of: dict[Contradiction, set[str]] = {}
+    for cluster in site.enforced:
+        for entry in entries_of(site, cluster):
+            for contradiction in contradictions(entry, _circumstances(site, cluster)):
+                clusters_of.setdefault(contradiction, set()).add(f"{cluster.namespace}/{cluster.name}")
+    for contradiction, clusters in clusters_of.items():
+        text = f"warning: in {few(sorted(clusters))}, {contradiction.text}"
+        if contradiction.holds:
+            text += f". Runs hold its machines with data, unless storage-setup/{contradiction.name} is waived"
+        yield advised(text, contradiction.remedies)
+
+
+def _circumstances(site: Site, cluster: Cluster) -> Circumstances:
+    parameters = site.parameters_of(cluster.namespace, cluster.name)
+    remediates = site.remediation.enabled and int(parameters.get("maxRemediations", "1")) > 0
+    uses_sidero = any(kinds.machines == "MetalMachine" for kinds in cluster.infrastructure)
+    return Circumstances(
+        erasure=BY_SIDERO if uses_sidero else None,
+        remediation_deletes=remediates and parameters.get("remediate") != Remediate.REBOOT,
+    )
