@@ -1,4 +1,4 @@
-"""The queries of docs/checks.md on a real Prometheus, over TLS and with basic authentication. Loopback only."""
+"""The queries of the manual on a real Prometheus, over TLS and with basic authentication. Loopback only."""
 
 import json
 import socket
@@ -26,7 +26,10 @@ ALERT = {"alert": "CephHealthWarning", "expr": "ceph_health_status == 1", "for":
 
 
 class Server:
-    """A real Prometheus server that scrapes two fake exporters."""
+    """A real Prometheus server that scrapes the fake exporters of three Nodes.
+
+    Three jobs scrape each exporter. Two set the label `node`, as Piraeus's PodMonitor does.
+    """
 
     def __init__(self, url: str, folder: Path, exporters: list[Faulty]) -> None:
         self.url, self._folder, self._exporters = url, folder, exporters
@@ -37,13 +40,13 @@ class Server:
         return prometheus.evaluate(check, lambda _, key: (SECRET | secret).get(key), self._folder)
 
     def expose(self, *metrics: str) -> None:
-        """Give each exporter its metrics, and wait until Prometheus has scraped both."""
+        """Give each exporter its metrics, and wait until every job has scraped them."""
         self._generation += 1
         for exporter, text in zip(self._exporters, metrics, strict=True):
             exporter.script = [
                 reply(200, f"generation {self._generation}\n{text}\n".encode(), Content_Type="text/plain")
             ]
-        self.wait_for(f"count(generation == {self._generation}) == bool 2")
+        self.wait_for(f"count(generation == {self._generation}) == bool 9")
 
     def wait_for(self, text: str) -> None:
         deadline, seen = time.monotonic() + 90, ""
@@ -62,16 +65,18 @@ class Server:
 def server(debian_program: Callable[[str, str], str], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     program, folder = debian_program("prometheus", "prometheus"), tmp_path_factory.mktemp("server")
     with ExitStack() as stack:
-        exporters = [stack.enter_context(closing(Faulty())) for _ in range(2)]
+        exporters = [stack.enter_context(closing(Faulty())) for _ in range(3)]
         for exporter in exporters:
             exporter.script = [reply(503)]
         targets = [exporter.url.removeprefix("http://") for exporter in exporters]
+        on_nodes = [{"targets": [target], "labels": {"node": f"w{number}"}} for number, target in enumerate(targets)]
+        jobs = {"monitor": on_nodes, "second-monitor": on_nodes, "annotations": [{"targets": targets}]}
         documents = {
             "rules.yml": {"groups": [{"name": "ceph", "rules": [ALERT]}]},
             "prometheus.yml": {
                 "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
                 "rule_files": ["rules.yml"],
-                "scrape_configs": [{"job_name": "storage", "static_configs": [{"targets": targets}]}],
+                "scrape_configs": [{"job_name": name, "static_configs": configs} for name, configs in jobs.items()],
             },
             "web.yml": {
                 "tls_server_config": {"cert_file": "tls.pem", "key_file": "tls.pem"},
@@ -96,38 +101,47 @@ def documented(name: str) -> str:
 
 
 def test_ceph_check_fails_on_the_health_metric_before_the_prometheus_alert_starts_firing(server: Server) -> None:
-    server.expose("ceph_health_status 0", "")
+    server.expose("ceph_health_status 0", "", "")
     assert server.query(documented("ceph-metrics")).state is State.PASSING
-    server.expose("ceph_health_status 1", "")
+    server.expose("ceph_health_status 1", "", "")
     server.wait_for('ALERTS{alertname="CephHealthWarning", alertstate="pending"}')
     assert server.query(documented("ceph-metrics")) == Outcome(State.FAILING, "the value is 0")
 
 
 def test_metric_query_fails_if_the_metric_is_missing(server: Server) -> None:
-    server.expose("ceph_helth_status 0", "")
+    server.expose("ceph_helth_status 0", "", "")
     assert server.query(documented("ceph-metrics")) == Outcome(State.FAILING, "the result is empty")
 
 
-def test_documented_query_that_counts_healthy_replicas_fails_if_a_series_is_missing(server: Server) -> None:
-    two = 'storage_healthy{disk="a"} 1\nstorage_healthy{disk="b"} 1'
-    states = []
-    for third in ("storage_healthy 1", "storage_healthy 0", ""):
-        server.expose(two, third)
-        states.append(server.query(documented("all-replicas")).state)
-    assert states == [State.PASSING, State.FAILING, State.FAILING]
+def drbd(**states: str) -> str:
+    """Return a satellite's series for its replicas, given the state of each resource."""
+    lines = []
+    for name, state in states.items():
+        for label in ("UpToDate", "Inconsistent", "Diskless"):
+            lines.append(
+                f'drbd_device_state{{name="{name}",volume="0",drbd_device_state="{label}"}} {label == state:d}'
+            )
+    return "\n".join(lines)
 
 
-def test_drbd_query_fails_if_a_copy_is_stale_or_missing(server: Server) -> None:
-    def copy(name: str, node: int, state: str = "UpToDate") -> str:
-        series = 'drbd_device_state{{name="{}",volume="0",node="w{}",drbd_device_state="{}"}} {:d}\n'
-        return "".join(series.format(name, node, each, each == state) for each in ("UpToDate", "Inconsistent"))
+SERIES = {  # check -> what a healthy Node reports, and what a faulty one may report
+    "ceph-metrics": ("ceph_health_status 0", ["ceph_health_status 1"]),
+    "all-replicas": ("storage_healthy 1", ["storage_healthy 0", ""]),
+    "drbd": (
+        drbd(a="UpToDate", b="UpToDate"),
+        [drbd(a="UpToDate", b="Inconsistent"), drbd(a="UpToDate", b="Diskless"), drbd(a="UpToDate"), ""],
+    ),
+}
 
-    others = "".join(copy(*each) for each in [("a", 1), ("a", 2), ("a", 3), ("b", 1), ("b", 2)])
-    states = []
-    for third in (copy("b", 3), copy("b", 3, "Inconsistent"), ""):
-        server.expose(others, third)
-        states.append(server.query(documented("drbd")).state)
-    assert states == [State.PASSING, State.FAILING, State.FAILING]
+
+@pytest.mark.parametrize("name", [name for name, check in CHECKS.items() if "prometheus" in check])
+def test_documented_query_counts_a_node_once_however_often_it_is_scraped(server: Server, name: str) -> None:
+    healthy, faults = SERIES[name]
+    server.expose(healthy, healthy, healthy)
+    assert server.query(documented(name)).state is State.PASSING
+    for metrics in [*((healthy, healthy, fault) for fault in faults), (healthy, faults[0], ""), ("", "", "")]:
+        server.expose(*metrics)
+        assert server.query(documented(name)).state is State.FAILING, metrics
 
 
 def test_check_does_not_pass_if_the_prometheus_password_is_wrong(server: Server) -> None:
