@@ -25,7 +25,7 @@ RuleId = Literal[
     "replacement", "scale-down", "suspended", "R-data", "R-successor", "hook",
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
-    "storage-setup", "unguarded-volume", "removed-flag", "invariant", "freed-host",
+    "storage-setup", "unguarded-volume", "removed-flag", "invariant", "freed-host", "host-provider",
     "stopped", "not-requested", "no-run", "stalled-run",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
@@ -335,6 +335,7 @@ PRECONDITIONS = {
     "host-match": Rule(),
     "host-power": Rule(),
     "host-contention": Rule(),
+    "host-provider": Rule(),
     "missing-image": Rule(),
     "disruption-budget": Rule(),
     "unguarded-volume": Rule(),

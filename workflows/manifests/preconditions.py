@@ -43,8 +43,6 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     yield from ((cluster.namespace, rule) for rule in of_templates(site, cluster))
     if site.preconditions_of(cluster).hosts:
         yield from _hosts(cluster)
-    if site.reboots_hosts(cluster):  # to see that Sidero is ready, in whichever namespace it runs
-        yield CLUSTER_WIDE, Rule(ENDPOINT_SLICE.group, (ENDPOINT_SLICE.plural,), _LIST)
     if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
     if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:
@@ -76,5 +74,7 @@ def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     if (INFRASTRUCTURE, "MetalMachine") in kinds:
         yield CLUSTER_WIDE, Rule(SIDERO, ("servers", "serverclasses"), _LIST)
         yield CLUSTER_WIDE, Rule(INFRASTRUCTURE, ("serverbindings", "metalmachines"), _LIST)
+        # To see that Sidero is ready, in whichever namespace it runs.
+        yield CLUSTER_WIDE, Rule(ENDPOINT_SLICE.group, (ENDPOINT_SLICE.plural,), _LIST)
     if (INFRASTRUCTURE, "Metal3Machine") in kinds:
         yield cluster.namespace, Rule(METAL3, ("baremetalhosts",), _LIST)

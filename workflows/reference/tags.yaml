@@ -161,6 +161,9 @@ host-power:
     or identify that host.
   do: Configure or repair its BMC. With Sidero, you can instead add a free host, or have [a run or a person reboot it](hosts.md). **Sidero
     then erases all its disks.**
+host-provider:
+  means: Sidero's controller has no ready pod, so a freed host would be neither wiped nor installed. Only a broken machine may still go.
+  do: Bring the controller back, and the run continues. If the Service `sidero-http` is not in use, waive `host-provider`.
 kubelet-skew:
   means: A worker would be more than three minor versions behind the control plane.
   do: Revert the control plane's version, and upgrade the workers first.

@@ -74,7 +74,7 @@ def test_hosts_precondition_tells_usable_sidero_and_metal3_hosts_from_unusable_o
     case.verify(evaluate(Api(rack)))
 
 
-@pytest.mark.parametrize(("kind", "requests"), [(Sidero, 6), (Metal3, 4)])
+@pytest.mark.parametrize(("kind", "requests"), [(Sidero, 7), (Metal3, 4)])
 def test_hosts_precondition_lists_each_resource_kind_only_once_for_all_pools(kind: type[Rack], requests: int) -> None:
     api = Api(rack_of(kind))
     evaluate(api)
@@ -113,3 +113,8 @@ def test_plan_reports_unusable_hosts_even_if_the_hosts_precondition_is_not_enabl
         Probe.HOSTS
     )
     assert (found and {each.status for each in found}) == expected
+
+
+def test_roles_of_an_earlier_export_leave_sideros_state_unchecked() -> None:
+    outcomes = evaluate(Api(rack_of(Sidero), "EndpointSlice"))
+    assert {(outcome.rule, outcome.status) for outcome in outcomes} == {("host-provider", Status.SKIPPED)}

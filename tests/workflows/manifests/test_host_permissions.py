@@ -21,7 +21,7 @@ from workflows.site import Image, Site
 @pytest.mark.parametrize(
     ("kind", "namespace", "resources"),
     [
-        ("MetalMachine", "", ["servers", "serverclasses", "serverbindings", "metalmachines"]),
+        ("MetalMachine", "", ["servers", "serverclasses", "serverbindings", "metalmachines", "endpointslices"]),
         ("Metal3Machine", "default", ["baremetalhosts"]),
         ("DevMachine", "", []),
     ],

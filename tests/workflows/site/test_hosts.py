@@ -65,9 +65,9 @@ def test_submitter_cannot_turn_the_setting_on(tmp_path):
     assert "rebootFreed" not in [argument["name"] for argument in arguments]
 
 
-def test_setting_adds_only_the_list_of_endpoint_slices_to_the_permissions_of_the_precondition(tmp_path):
+def test_setting_adds_nothing_to_the_permissions_of_the_precondition(tmp_path):
     of_precondition, of_setting = (granted(site(tmp_path, key)) for key in ("preconditions: {hosts: true}", REBOOT))
-    assert of_setting == of_precondition | {("", "endpointslices", "list")}
+    assert of_setting == of_precondition
 
 
 def test_steps_and_drill_mount_the_configured_secret(tmp_path):
