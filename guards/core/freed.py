@@ -5,6 +5,7 @@ from datetime import datetime
 from enum import StrEnum
 
 from guards.parameters import Scope
+from guards.shared.remedies import Remedy
 
 
 class HostStage(StrEnum):
@@ -21,6 +22,16 @@ class HostStage(StrEnum):
     RETURNED = "returned"
     """The host has rebooted into its old installation."""
     WIPING = "wiping"
+
+
+@dataclass(frozen=True, slots=True)
+class DataRisk:
+    """A reason why a freed host may have the last copy of some data. Field names are stored: never rename one."""
+
+    name: str
+    """A user accepts it with the waiver `last-copy/NAME`. Empty if there is no waiver."""
+    text: str
+    remedies: tuple[Remedy, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +51,10 @@ class FreedHost:
     """The ID of the installation that answered before the permit. Empty if none did, and then no run reboots it."""
     down_before: tuple[str, ...] = ()
     """The other Machines that were down when the checks allowed this one to go."""
+    serving: tuple[str, ...] | None = ()
+    """The Machines that served then, and have not left in good health with a permit. None if there were too many."""
+    storage_risks: tuple[DataRisk, ...] | None = None
+    """What the latest read of the `storage` systems has found. None before the first."""
     permitted: bool | None = None
     """Whether its Machine has left with a permit. None until it has begun to leave."""
     marked: bool = False

@@ -146,6 +146,10 @@ def for_a_timeout(cause: str) -> tuple[Remedy, ...]:
     return (safe(f"check {suspects}; a run repeats the read by itself"),)
 
 
+def for_a_failed_read(context: Context, cause: str) -> tuple[Remedy, ...]:
+    return for_a_timeout(cause) or (safe("if access is missing, connect the cluster", _connect(context)),)
+
+
 def drains_without_limit(context: Context, machine: Machine) -> bool:
     if (item := _object_of(context, machine)) is None:
         return False
@@ -246,7 +250,7 @@ def _outcomes(
 ) -> Iterator[Outcome]:
     if isinstance(by_node, str):
         text = f"the volumes cannot be read: {printable(by_node, 400)}"
-        fixes = for_a_timeout(by_node) or (safe("if access is missing, connect the cluster", _connect(context)),)
+        fixes = for_a_failed_read(context, by_node)
         yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=fixes)
         return
     for machine in living(context.snapshot.machines_in(pool)):

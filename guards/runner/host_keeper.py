@@ -2,15 +2,17 @@
 
 The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
 read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
-installation that has started since.
+installation that has started since. The data is judged before the request is recorded, and again before it is sent.
 """
 
+from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.hosts import reboots
+from guards.core.hosts.last_copies import awaits_first_heartbeats, data_risks, needs_storage_read, why_peers_may_be_dead
 from guards.core.hosts.tracking import (
     is_any_host_awaited,
     left_hosts,
@@ -19,6 +21,7 @@ from guards.core.hosts.tracking import (
     with_next_hosts,
     with_servers,
 )
+from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.credential import unusable
 from guards.core.verdict import Finding, Verdict
@@ -29,6 +32,7 @@ from guards.kube.lease.lock import Lost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import RebootMode, Scope
+from guards.probes.prober import Prober
 from guards.probes.sidero_servers import boot_service_nodes, read_servers
 from guards.runner.own_workflow import OwnWorkflow
 from guards.runner.renewal import FRESH
@@ -40,6 +44,8 @@ from guards.talos.ports import TalosError, TalosHosts, Unproven
 
 READ_EVERY = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
+AT_ONCE = timedelta(seconds=1)
+"""How soon the poll follows that tells an operator what a read of the storage has found."""
 
 
 @dataclass
@@ -50,7 +56,9 @@ class HostKeeper:
     clock: Clock
     journal: Journal
     session: LeaseSession
-    talos: TalosHosts | None
+    prober: Prober | None
+    look_again: Callable[[], Snapshot]
+    """Reads the Machines and the heartbeats anew. Raises KubeError."""
     _read_at: datetime | None = None
     _tried_at: datetime | None = None
     _logged: set[str] = field(default_factory=set)
@@ -74,16 +82,23 @@ class HostKeeper:
         """Reboot a host if one is due. A step that ends reboots none, because nothing would follow it."""
         if verdict.exit is not None or not _follows(poll):
             return poll, verdict
-        due = reboots.due_hosts(poll)
-        if due and _is_due(self._tried_at, poll):
-            self._tried_at = poll.now
-            for host in due:
+        watched = [host for host in left_hosts(poll) if needs_storage_read(poll, host)]
+        has_work = bool(watched or reboots.due_hosts(poll))
+        within = READ_EVERY if has_work or is_any_host_awaited(poll) else verdict.poll_within
+        if has_work and _is_due(self._tried_at, poll):
+            for host in watched:
+                self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
+                poll = with_host(poll, self._with_storage_risks(poll, host))
+            for host in reboots.due_hosts(poll):
                 poll = self._attend(poll, host)
-        if due or is_any_host_awaited(poll):
-            verdict = replace(verdict, poll_within=min(verdict.poll_within, READ_EVERY))
-        return poll, verdict
+            self._tried_at = self.clock.now()
+            if any(host.storage_risks != poll.memory.freed_hosts[host.server].storage_risks for host in watched):
+                within = AT_ONCE
+        return poll, replace(verdict, poll_within=min(verdict.poll_within, within))
 
     def _attend(self, poll: Poll, host: FreedHost) -> Poll:
+        if awaits_first_heartbeats(poll):
+            return poll
         try:
             talos = self._usable_client(poll)
             answer = reboots.old_installation(host, talos.identify({host.server: host.addresses})[host.server])
@@ -94,12 +109,25 @@ class HostKeeper:
                 returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
                 return with_host(poll, returned)
             _withhold_for(reboots.why_no_more(host) or reboots.why_by_hand(poll, host))
-            _withhold_for(reboots.why_data_needs_it(poll, host))
+            _withhold_for(_why_data_needs_it(poll, host))
             return self._reboot(poll, host, talos, answer)
         except (Withheld, TalosError, KubeError, Lost) as error:
-            obstacle = printable(str(error), 400)
-            self._log_once(poll, f"{host} is not rebooted: {obstacle}")
-            return with_host(poll, replace(host, obstacle=obstacle))
+            return self._withheld(poll, host, str(error))
+
+    def _withheld(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
+        obstacle = printable(reason, 400)
+        self._log_once(poll, f"{host} is not rebooted: {obstacle}")
+        if host.stage is HostStage.RELEASED and data_risks(poll, host):
+            obstacle = ""  # the risks have their own page, and this would cause another when they end
+        return with_host(poll, replace(host, obstacle=obstacle))
+
+    def _with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
+        if not poll.parameters.storage or not host.node:
+            return host
+        from guards.probes.freed_data import storage_risks
+
+        assert self.prober is not None, "a run follows hosts only with preconditions.hosts"
+        return replace(host, storage_risks=storage_risks(self.prober.context(poll.snapshot), poll, host))
 
     def _log_once(self, poll: Poll, text: str) -> None:
         if text not in self._logged:
@@ -107,10 +135,11 @@ class HostKeeper:
             self.journal.line(poll.now, Finding("freed-host", text))
 
     def _usable_client(self, poll: Poll) -> TalosHosts:
-        if self.talos is None:
+        talos = self.prober.tools.hosts if self.prober else None
+        if talos is None:
             raise Withheld("this pod has no Talos client")
-        _withhold_for(unusable(self.talos.credential(), self.clock.now(), poll.parameters))
-        return self.talos
+        _withhold_for(unusable(talos.credential(), self.clock.now(), poll.parameters))
+        return talos
 
     def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, answer: Installation) -> Poll:
         if host.scope is Scope.CONTROL_PLANE:
@@ -120,9 +149,19 @@ class HostKeeper:
             _withhold_for(reboots.why_still_needed(poll, host, boot_service_nodes(self.cluster)))
             self._require_authority(poll)
             self._require_released(host)
-            host = self._recorded(poll, host, answer)
+            recorded = self._recorded(poll, host, answer)
+
+            # Everything is read again, because connecting and the Lease's write may have taken long.
+            read_from = self.clock.now()
+            host = self._with_storage_risks(poll, host)
+            began_at += self.clock.now() - read_from  # a large storage system has a time limit of its own
+            if obstacle := _why_data_needs_it(replace(poll, snapshot=self.look_again()), host):
+                return self._withheld(poll, host, obstacle)  # this also takes back the record
+            self._require_authority(poll)
+
+            host = recorded
             try:
-                self._require_released(host)  # again, because the Lease's write may have taken long
+                self._require_released(host)
                 if self.clock.now() - began_at > FRESH:
                     raise Withheld("the API server answers too slowly for current checks")
                 channel.reboot(RebootMode.FORCE)  # the default mode bypasses the firmware, and so the network boot
@@ -161,6 +200,11 @@ class HostKeeper:
         if not self.session.store(self.session.ledger(with_host(poll, recorded))):
             raise Withheld("the request could not be recorded in the Lease")
         return recorded
+
+
+def _why_data_needs_it(poll: Poll, host: FreedHost) -> str:
+    risks = data_risks(poll, host)
+    return risks[0].text if risks else why_peers_may_be_dead(poll, host)
 
 
 def _follows(poll: Poll) -> bool:

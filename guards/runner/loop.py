@@ -117,6 +117,10 @@ class Poller:
         """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
         return self._read(self.observer.kinds, fresh=True)
 
+    def glance(self) -> Snapshot:
+        """Relist the Machines, and return a snapshot without preconditions. Raises KubeError without retrying."""
+        return replace(self.observer.poll(), heartbeats=self.heartbeats())
+
     def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
         snapshot = self._probed(self.prober, kinds, fresh=fresh) if self.prober else self.observer.poll(kinds)
         snapshot = replace(snapshot, boot=boot) if (boot := self.boot()) else snapshot
@@ -224,8 +228,8 @@ def _keepers(poller: Poller, session: Session) -> tuple[Gatekeeper | None, HostK
     if not isinstance(session, LeaseSession) or not session.parameters.enforce:
         return None, None
     gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
-    talos = poller.prober.tools.hosts if poller.prober else None
-    return gatekeeper, HostKeeper(poller.observer.cluster, poller.clock, poller.journal, session, talos)
+    hosts = HostKeeper(poller.observer.cluster, poller.clock, poller.journal, session, poller.prober, poller.glance)
+    return gatekeeper, hosts
 
 
 def _after_decision(

@@ -1,6 +1,7 @@
 """What a storage system knows about the data on each Node."""
 
 from dataclasses import dataclass
+from datetime import datetime
 from importlib import import_module
 
 from guards.kube.api.client import Client
@@ -62,3 +63,19 @@ def copies_of(entry: Entry, reader: Client) -> Copies:
     """Read a system's state with the read-only account. Raises KubeError."""
     copies: Copies = import_module(f"guards.storage.{entry.kind}.copies").copies(entry, reader)
     return copies
+
+
+@dataclass(frozen=True, slots=True)
+class Wipe:
+    """The erasure of every disk of a host whose Machine is gone, whatever an entry's `disks` says."""
+
+    node: str
+    """The name of its Node, which has usually been deleted."""
+    leaving: frozenset[str]
+    """The Nodes of all hosts that are to be wiped."""
+    departed_at: datetime
+
+
+def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> list[LastCopy]:
+    """Return the data whose last good copy may be on the host. Raises KubeError."""
+    return list(import_module(f"guards.storage.{entry.kind}.freed").lost_by(wipe, entry, reader))

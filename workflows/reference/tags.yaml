@@ -38,7 +38,7 @@ downtime:
     maintenance](stop-and-override.md#take-a-host-out-for-maintenance).
 freed-host:
   means: A removed machine has freed a [host without a BMC](hosts.md), which Sidero wipes only after a reboot. The run has rebooted the
-    host, or needs your help with the reboot or the wipe.
+    host, [withholds the reboot](hosts.md#a-withheld-reboot) to protect data, or needs your help with the reboot or the wipe.
   do: Follow the message if it asks you to act. **A reboot lets Sidero erase all disks of the host, so make sure that their data exists
     elsewhere.** Do not reset a host while it is being wiped.
 gate:

@@ -4,14 +4,17 @@ import shlex
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.freed import FreedHost, HostStage
-from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand, why_data_needs_it
+from guards.core.freed import DataRisk, FreedHost, HostStage
+from guards.core.gate import commands
+from guards.core.hosts.last_copies import data_risks, is_expendable, needs_storage_read
+from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand
 from guards.core.hosts.tracking import is_any_host_awaited, is_needed, left_hosts
 from guards.core.poll import Poll, age
 from guards.core.verdict import Finding, Wait
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.remedies import Remedy, Risk, Step, inspection, safe
+from guards.shared.preconditions import how_to_waive
+from guards.shared.remedies import Remedy, Risk, Step, inspection, new_run, safe
 
 SERVER = "server.metal.sidero.dev"
 
@@ -22,7 +25,7 @@ def host_waits(poll: Poll) -> list[Wait]:
     for host in left_hosts(poll):
         if _is_awaited(poll, host) and (problem := _problem(poll, host)):
             remedies = _remedies(poll, host)
-            waits.append(Wait("freed-host", f"{host} {problem}", key=_key(host), remedies=remedies, urgent=True))
+            waits.append(Wait("freed-host", f"{host} {problem}", key=_key(poll, host), remedies=remedies, urgent=True))
     return waits
 
 
@@ -30,21 +33,37 @@ def spare_host_findings(poll: Poll) -> Iterator[Finding]:
     """Yield a note for each host that needs an operator although no Machine waits for it, as after a scale-down."""
     for host in left_hosts(poll):
         if not _is_awaited(poll, host) and (problem := _problem(poll, host)):
-            yield Finding("freed-host", f"{host} {problem}", remedies=_remedies(poll, host), key=_key(host))
+            yield Finding("freed-host", f"{host} {problem}", remedies=_remedies(poll, host), key=_key(poll, host))
 
 
-def returned_spare_hosts(poll: Poll) -> list[Finding]:
-    """Return those notes that must page all the same. An old installation brings back its Node and etcd member."""
-    returned = {_key(host) for host in left_hosts(poll) if host.stage is HostStage.RETURNED}
-    return [finding for finding in spare_host_findings(poll) if finding.key in returned]
+def urgent_spare_hosts(poll: Poll) -> list[Finding]:
+    """Return those notes that must page all the same.
+
+    An old installation brings back its Node and etcd member. And the failure that puts the data at risk can also keep
+    a provider from creating the Machine that would wait.
+    """
+    urgent = set()
+    for host in left_hosts(poll):
+        if host.stage is HostStage.RETURNED or _risks(poll, host):
+            urgent.add(_key(poll, host))
+    return [finding for finding in spare_host_findings(poll) if finding.key in urgent]
+
+
+def _risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+    """Return the risks to the data, if they are what keeps the host from its successor."""
+    still_runs = host.stage is HostStage.RELEASED or (host.stage is HostStage.REBOOTED and host.obstacle)
+    return data_risks(poll, host) if still_runs and is_needed(poll, host) else ()
 
 
 def _is_awaited(poll: Poll, host: FreedHost) -> bool:
     return is_needed(poll, host) and is_any_host_awaited(poll)
 
 
-def _key(host: FreedHost) -> str:
-    return f"{host.server} {host.machine} {host.stage}"
+def _key(poll: Poll, host: FreedHost) -> str:
+    """A risk is news, even to an operator who has already been asked to reboot the host."""
+    key = f"{host.server} {host.machine} {host.stage}"
+    risks = _risks(poll, host)
+    return f"{key} last-copy/{risks[0].name}" if risks else key
 
 
 def host_remedies(poll: Poll) -> list[Remedy]:
@@ -66,9 +85,14 @@ def _problem(poll: Poll, host: FreedHost) -> str:
     if host.stage is HostStage.WIPING:
         limit = poll.parameters.stuck_after
         return f"is not wiped after {format_duration(limit)}" if waited >= limit else ""
+    if risks := _risks(poll, host):
+        causes = "; ".join(risk.text for risk in risks)
+        return f"must not be rebooted yet, because its disks may hold the last copy of some data: {causes}"
     if host.stage is HostStage.REBOOTED:
         return _after_reboot(poll, host, waited)
     if host.stage is HostStage.RELEASED and (reason := why_by_hand(poll, host)):
+        if needs_storage_read(poll, host) and host.storage_risks is None and waited < RESEND_AFTER:
+            return ""  # nobody is asked to wipe it before the run has looked at the data
         return f"is free and has no BMC, so it must be rebooted by hand ({reason})"
     if host.obstacle and waited >= RESEND_AFTER:
         return f"has no BMC, and the run cannot reboot it: {host.obstacle}"
@@ -93,13 +117,29 @@ def _remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
     if host.stage is HostStage.REBOOTED and not host.obstacle:
         check = f"check the power, console and network link of {host}, and that it boots from the network first"
         return (safe(check, describe),)
-    return (_rebooting(poll, host),)
+    return (*_for_the_data(poll, host), _rebooting(poll, host))
+
+
+def _for_the_data(poll: Poll, host: FreedHost) -> list[Remedy]:
+    """Return how to end the risks to the data, and how to accept them."""
+    risks = _risks(poll, host)
+    if not risks:
+        return []
+    remedies = [remedy for risk in risks for remedy in risk.remedies]
+    remedies.append(safe(f"if no other copy returns, rescue the data from {host} (docs/hosts.md#a-withheld-reboot)"))
+    if all(risk.name for risk in risks) and not why_by_hand(poll, host):
+        waivers = [Step(how_to_waive("last-copy", risk.name)) for risk in risks]
+        stop = Step("stop the run", commands.cli(poll, "stop"))
+        remedies.append(new_run(commands.submit(poll), *waivers, stop, loss=Risk.DATA))
+    return remedies
 
 
 def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
     """Return how to reboot the host by hand. Only a permitted removal has passed the checks of the host's data."""
-    is_expendable = host.permitted and not why_data_needs_it(poll, host)
-    conditions = [] if is_expendable else [f"the data of {host.machine} exists elsewhere"]
+    is_safe = is_expendable(poll, host)
+    conditions = [] if is_safe else [f"the data of {host.machine} exists elsewhere"]
+    if host.scope is Scope.CONTROL_PLANE and host.obstacle:
+        conditions.append("etcd has its quorum without it")
     if host.marked:
         conditions.append("the work on the host is done")
     if host.stage is HostStage.LEFT:
@@ -107,7 +147,7 @@ def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
     text = f"reset or reboot {host}, which lets Sidero erase all its disks"
     if conditions:
         text = f"if {' and '.join(conditions)}, {text}"
-    return Remedy(text, _reboot_command(host), Risk.NOTHING if is_expendable else Risk.DATA, first)
+    return Remedy(text, _reboot_command(host), Risk.NOTHING if is_safe else Risk.DATA, first)
 
 
 def _reboot_command(host: FreedHost) -> str:

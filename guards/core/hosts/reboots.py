@@ -6,10 +6,9 @@ from datetime import timedelta
 from guards.core.evidence import EtcdView, Round, Target, Unanswered
 from guards.core.freed import FreedHost, HostStage, ServerState
 from guards.core.gate.machines.order import living
-from guards.core.hosts.tracking import is_needed, left_hosts, machines_that_are_down
+from guards.core.hosts.tracking import is_needed, left_hosts
 from guards.core.model import ClusterFacts
 from guards.core.poll import Poll, age
-from guards.core.wording import few
 from guards.parameters import Scope
 from guards.shared.values import Installation
 
@@ -71,14 +70,6 @@ def has_booted_again(host: FreedHost, answer: Installation) -> bool:
 
 def why_no_more(host: FreedHost) -> str:
     return f"it has not acted on {MOST_REBOOTS} reboot requests" if host.reboots >= MOST_REBOOTS else ""
-
-
-def why_data_needs_it(poll: Poll, host: FreedHost) -> str:
-    """Return why the host's disks may have become a last copy since its permit, or "" if nothing points to that."""
-    failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
-    if not failed:
-        return ""
-    return f"{few(failed)} has failed or was paused since the permit, so its disks may hold the last copy"
 
 
 def why_not_released(server: ServerState | None) -> str:

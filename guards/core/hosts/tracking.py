@@ -10,7 +10,8 @@ from guards.core.gate.machines.attribution import has_permit
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.plan import plan
-from guards.core.model import Machine, Ready
+from guards.core.hosts.peers import with_peers, without_permitted_peers
+from guards.core.model import Machine
 from guards.core.permits import MACHINE
 from guards.core.poll import Poll, others
 from guards.core.replacements import Cause, Replacement
@@ -70,7 +71,7 @@ def with_departures(poll: Poll) -> Poll:
     if not hosts:
         return poll
 
-    hosts = _following_their_machines(poll, hosts)
+    hosts = without_permitted_peers(poll, _following_their_machines(poll, hosts))
     left = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
     for host in left[:-MOST_HOSTS]:
         del hosts[host.server]
@@ -130,17 +131,6 @@ def _left_after_revocation(poll: Poll, host: FreedHost, record: Replacement, mac
     return bool(lapsed) and all(lapsed)
 
 
-def machines_that_are_down(poll: Poll) -> list[str]:
-    """Return the Machines that may hold data and whose Node is not known to be Ready, apart from those that leave."""
-    down = []
-    for machine in poll.snapshot.machines:
-        has_served = bool(machine.node) and not machine.node_never_ready
-        is_up = machine.node_ready is Ready.TRUE and not machine.paused  # a pause freezes the status
-        if has_served and not is_up and not is_departing(machine):
-            down.append(machine.name)
-    return down
-
-
 def with_next_hosts(poll: Poll) -> Poll:
     """Return the poll with the host of each Machine that may get a permit now, and the installation that runs on it.
 
@@ -163,7 +153,7 @@ def with_next_hosts(poll: Poll) -> Poll:
             host = replace(host, installation=answer.id, addresses=addresses)
         # A revoked permit can still be used, but no check has allowed for the failure that revoked it.
         if machine in allowed:
-            host = replace(host, down_before=tuple(machines_that_are_down(poll)))
+            host = with_peers(poll, host)
         hosts[machine.server] = host
     return poll.remembering(freed_hosts=hosts)
 

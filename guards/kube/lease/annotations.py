@@ -87,6 +87,7 @@ def without_details(memory: RunState) -> RunState:
         down_since={},
         downtimes={},
         down_before=frozenset(),
+        freed_hosts={server: replace(host, serving=None) for server, host in memory.freed_hosts.items()},
         silent_since={},
         pinned={},
         attempts={},

@@ -5,6 +5,7 @@ from pydantic import TypeAdapter
 from guards.checks.linstor import controller
 from guards.checks.linstor.health import shortage
 from guards.checks.linstor.reading import read_state
+from guards.checks.linstor.state import State
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 from guards.storage.copies import Copies, Shortage
@@ -16,8 +17,7 @@ _NOT_RESTORABLE = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNECT"}
 
 def copies(entry: Entry, reader: Client) -> Copies:
     state = read_state(reader, entry.namespace)
-    listed = [] if state.from_metrics else controller.get(reader, entry.namespace, "view/snapshots", _SNAPSHOTS)
-    snapshots = [snapshot for snapshot in listed if _NOT_RESTORABLE.isdisjoint(snapshot.flags)]
+    snapshots = read_snapshots(reader, state)
     last = (*holds.volumes(state), *holds.snapshots(state, snapshots), *setup.obstacles(state, entry.disks))
     degraded = [volume for volume in state.volumes if shortage(volume)]
     return Copies(
@@ -27,3 +27,8 @@ def copies(entry: Entry, reader: Client) -> Copies:
         missing=tuple(Shortage(shortage(volume), holds.look_at(state, volume)) for volume in degraded),
         warnings=tuple(setup.warnings(state, entry.disks, has_snapshots=bool(snapshots))),
     )
+
+
+def read_snapshots(reader: Client, state: State) -> list[controller.SnapshotRow]:
+    listed = [] if state.from_metrics else controller.get(reader, state.namespace, "view/snapshots", _SNAPSHOTS)
+    return [snapshot for snapshot in listed if _NOT_RESTORABLE.isdisjoint(snapshot.flags)]

@@ -24,20 +24,28 @@ def volumes(state: State) -> Iterator[LastCopy]:
 
 def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
     """Yield the last copy of each snapshot. A rebuilt replica does not get the snapshots of its predecessor."""
+    usable = working_nodes(state)
+    for snapshot in rows:
+        for node_name in snapshot.nodes:
+            if usable.isdisjoint(set(snapshot.nodes) - {node_name}):
+                yield last_snapshot(state, snapshot, node_name)
+
+
+def working_nodes(state: State) -> set[str]:
     usable = set()
     for node in state.nodes.values():
         if node.is_live and node.pools and all(pool.usable for pool in node.pools.values()):
             usable.add(node.name)
-    for snapshot in rows:
-        name = f"{snapshot.resource_name}/{snapshot.name}"
-        fix = safe(f"back up snapshot {name}, and then delete it")
-        look = inspection(
-            f"find the copies of snapshot {name}", state.command(f"snapshot list -r {snapshot.resource_name}")
-        )
-        for node_name in snapshot.nodes:
-            other_nodes = set(snapshot.nodes) - {node_name}
-            if usable.isdisjoint(other_nodes):
-                yield LastCopy(node_name, name, f"LINSTOR snapshot {name} is on no other working Node", (look, fix))
+    return usable
+
+
+def last_snapshot(state: State, snapshot: SnapshotRow, node: str) -> LastCopy:
+    name = f"{snapshot.resource_name}/{snapshot.name}"
+    fix = safe(f"back up snapshot {name}, and then delete it")
+    look = inspection(
+        f"find the copies of snapshot {name}", state.command(f"snapshot list -r {snapshot.resource_name}")
+    )
+    return LastCopy(node, name, f"LINSTOR snapshot {name} is on no other working Node", (look, fix))
 
 
 def look_at(state: State, volume: Volume) -> Remedy:

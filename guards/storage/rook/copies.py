@@ -33,12 +33,11 @@ POOL_OWNERS = (
 def copies(entry: Entry, reader: Client) -> Copies:
     namespace = entry.namespace
     covered = _covered_claims(entry, reader)
-    monitors = _daemons(reader, namespace, MONITORS)
-    osds = _daemons(reader, namespace, OSDS)
+    monitors = read_daemons(reader, namespace, MONITORS)
+    osds = read_daemons(reader, namespace, OSDS)
 
     # A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
-    monitor_count = len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claims))
-    last = list(holds.lost_quorums(namespace, monitors, monitor_count))
+    last = list(holds.lost_quorums(namespace, monitors, count_monitors(reader, namespace)))
     if entry.disks is Disks.WIPED:
         osds_per_node = Counter(osd.node for osd in osds)
         for kind in POOL_OWNERS:
@@ -76,7 +75,11 @@ def _claims(deployment: Object) -> list[str]:
     return [volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume]
 
 
-def _daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
+def count_monitors(reader: Client, namespace: str) -> int:
+    return len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claims))
+
+
+def read_daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:
     """Return each daemon of an app that has a Node, without the canaries that Rook schedules before a monitor.
 
     A graceful shutdown leaves finished pods behind. One of them counts only if its daemon runs nowhere, because the

@@ -30,25 +30,32 @@ def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployments: int) -
 def lost_pools(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
     """Yield the Nodes that may hold more of an object than one of the owner's pools can lose."""
     name = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}"
-    spec = owner["spec"]
-    # The spec of a CephBlockPool is a pool. The other kinds have theirs in these fields.
-    pools = (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
     for node, count in sorted(osds_per_node.items()):
-        for pool in pools:
+        for pool in pools_of(owner):
             if cause := _weakness(pool, count):
                 text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
                 yield LastCopy(node, name, text, (safe(f"give the pool of {name} size 3 and failureDomain host"),))
                 break
 
 
-def _weakness(pool: Object, osds_on_node: int) -> str:
-    coded = pool.get("erasureCoded", {})
+def pools_of(owner: Object) -> tuple[Object, ...]:
+    """The spec of a CephBlockPool is a pool. The other kinds have theirs in these fields."""
+    spec = owner["spec"]
+    return (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
+
+
+def spare_copies(pool: Object) -> int | None:
+    """Return how many copies or shards of an object the pool can lose. None if no pool is defined here."""
     if size := pool.get("replicated", {}).get("size"):
-        spare = size - 1
-    elif coded.get("dataChunks"):
-        spare = coded.get("codingChunks", 0)
-    else:
-        return ""  # no pool is defined here
+        return int(size) - 1
+    coded = pool.get("erasureCoded", {})
+    return int(coded.get("codingChunks", 0)) if coded.get("dataChunks") else None
+
+
+def _weakness(pool: Object, osds_on_node: int) -> str:
+    spare = spare_copies(pool)
+    if spare is None:
+        return ""
     if not spare:
         return "has a pool without redundancy"
     if pool.get("failureDomain") == "osd" and osds_on_node > spare:  # each of them may have a copy of one object

@@ -22,9 +22,11 @@ UNSAFE = (
 )
 """Ceph's health codes that hold a rollout even if somebody has muted them. Rook lists muted codes too."""
 
+STATUS_SECONDS = 120
+"""The age from which a CephCluster's status proves nothing."""
 HEALTHY = (
     "object.status.ceph.health == 'HEALTH_OK' && "
-    "now - timestamp(object.status.ceph.lastChecked) < duration('120s') && "
+    f"now - timestamp(object.status.ceph.lastChecked) < duration('{STATUS_SECONDS}s') && "
     f"!(has(object.status.ceph.details) && object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE)}))"
 )
 STABLE_SECONDS = 180

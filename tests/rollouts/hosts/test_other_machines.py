@@ -91,3 +91,40 @@ def test_no_pod_reboots_the_host_of_a_machine_that_was_marked_during_its_drain()
     lab.run(until=lambda: lab.seconds > lab.released_at + RESEND + SOON)
     assert lab.reboot_requests == {}
     assert "was marked for maintenance" in lab.pages[0].text
+
+
+def test_deleting_the_failed_peer_releases_the_reboot_only_with_a_waiver():
+    lab = peer_fails_during_the_drain()
+    lab.when_released(lambda: faults.delete(lab, "cp-2"), delay=20)
+    lab.run(until=lambda: lab.seconds > lab.released_at + RESEND)
+    assert lab.machine("cp-2") is None
+    lab.rerun(SOON)
+    assert lab.reboot_requests == {}
+    assert any("last-copy/cp-2" in page.text for page in lab.pages)
+    lab.rerun(SOON, waive="last-copy/cp-2")
+    assert lab.reboot_requests == {"w-1": 1}
+
+
+def test_peer_that_is_deleted_between_two_runs_withholds_the_reboot():
+    lab = Scene(control_planes=3)
+    lab.run(until=lambda: lab.removed)
+    lab.stop_run()
+    faults.delete(lab, "cp-2")
+    lab.advance(600)
+    lab.rerun(SOON)
+    assert lab.reboot_requests == {}
+    assert any("last-copy/cp-2" in page.text for page in lab.pages)
+
+
+def test_withheld_reboot_pages_at_once():
+    lab = peer_fails_during_the_drain()
+    lab.run(until=lambda: lab.pages)
+    assert lab.seconds < lab.released_at + SOON
+
+
+def test_healthy_peer_that_leaves_with_a_permit_withholds_no_reboot():
+    lab = Homelab("a", "b", control_planes=1, workers={"a": 1, "b": 1})
+    lab.run(900, until=lambda: lab.reboot_requests, maxConcurrentUnavailable="2", **PARAMETERS)
+    assert lab.removed == ["a-1", "b-1"]
+    assert lab.reboot_requests
+    assert lab.urgent == []

@@ -48,6 +48,11 @@ def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
     return tuple(_waits(poll, None))
 
 
+def missing_heartbeats(poll: Poll) -> Iterator[Wait]:
+    """Yield a wait unless every Ready Node that stays has a fresh heartbeat."""
+    return _waits(poll, None)
+
+
 def is_silent(poll: Poll) -> bool:
     """Return whether success waits for more than the next renewal."""
     return any(map(lacks_heartbeat, heartbeats_to_succeed(poll)))

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Sequence
+from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -103,6 +104,9 @@ class Scripted:
             if each["metadata"]["name"] == name:
                 return each
         raise NotFound(name)
+
+    def now(self) -> datetime:
+        return datetime(2026, 6, 1, tzinfo=UTC)
 
     def raw(self, path: str) -> bytes:
         _require(self.rights.changes, "get", "", "pods/log", NAMESPACE)

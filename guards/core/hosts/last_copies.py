@@ -1,0 +1,101 @@
+"""Decide whether a freed host may have the last copy of some data. Its disks stay intact until its reboot."""
+
+from collections.abc import Iterable
+
+from guards.core.freed import DataRisk, FreedHost, HostStage
+from guards.core.gate.conditions.heartbeats import lacks_heartbeat, missing_heartbeats
+from guards.core.gate.conditions.records import pool_of
+from guards.core.gate.machines.roster import is_departing
+from guards.core.hosts.peers import machines_that_are_down, serving_machines
+from guards.core.hosts.tracking import is_needed, left_hosts, replacement_of
+from guards.core.poll import Poll
+from guards.core.wording import few
+from guards.shared.preconditions import is_waived
+from guards.shared.remedies import safe
+
+MOST_RISKS = 3
+"""How many risks are named for one host. They are stored in the Lease."""
+
+
+def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+    """Return the reasons not to wipe the host. A mere lack of redundancy is none: only the successor can end it."""
+    risks = _lost_peers(poll, host)
+    if poll.parameters.storage:  # otherwise they are those of an earlier run
+        risks += host.storage_risks or ()
+    return unwaived(poll, risks)
+
+
+def unwaived(poll: Poll, risks: Iterable[DataRisk]) -> tuple[DataRisk, ...]:
+    """Return the first few of the risks that the user has not accepted."""
+    remaining = [risk for risk in risks if not (risk.name and _is_accepted(poll, risk.name))]
+    return tuple(remaining[:MOST_RISKS])
+
+
+def _is_accepted(poll: Poll, name: str) -> bool:
+    return is_waived(poll.parameters.waive, "last-copy", name)
+
+
+def _lost_peers(poll: Poll, host: FreedHost) -> list[DataRisk]:
+    """These count beside any `storage` entry, which need not cover all the data."""
+    if not host.permitted:
+        return []  # there is no earlier state to compare with, and no run reboots it
+    risks = []
+    failed = [name for name in machines_that_are_down(poll) if name not in host.down_before]
+    if failed:
+        fix = safe(f"bring {few(failed)} back with its disks; deleting a Machine restores no data")
+        risks.append(DataRisk("", f"{few(failed)} has failed or was paused since the permit", (fix,)))
+    if host.serving is None:
+        cause = "the Lease had no room for the names of the Machines that served at the permit"
+        return [*risks, DataRisk(pool_name(poll, host), cause)] if host.installation else risks
+
+    accounted_for = {host.machine, *failed, *serving_machines(poll)}
+    for name in host.serving:
+        if name not in accounted_for:
+            risks.append(DataRisk(name, f"{name} was deleted or has lost its Node since the permit"))
+    return risks
+
+
+def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
+    """Return which heartbeat is missing, or "" if none is. A dead machine's Node stays Ready for most of a minute."""
+    if _is_accepted(poll, pool_name(poll, host)):
+        return ""
+    return next((wait.reason for wait in missing_heartbeats(poll)), "")
+
+
+def awaits_first_heartbeats(poll: Poll) -> bool:
+    """Return whether a new pod is yet to see each kubelet's renewal. That takes seconds, and needs no operator."""
+    return any(not lacks_heartbeat(wait) for wait in missing_heartbeats(poll))
+
+
+def pool_name(poll: Poll, host: FreedHost) -> str:
+    """Return the name under which a user accepts that the state of the data is unknown, as for a permit."""
+    record = replacement_of(poll, host)
+    pool = pool_of(poll, record) if record else None
+    return pool.name if pool else host.machine
+
+
+def needs_storage_read(poll: Poll, host: FreedHost) -> bool:
+    """Return whether a run keeps asking the `storage` systems about this host, which somebody is yet to reboot."""
+    if not poll.parameters.storage or not host.node or not is_needed(poll, host):
+        return False
+    if host.stage is HostStage.REBOOTED:
+        return bool(host.obstacle)
+    return host.stage in (HostStage.RELEASED, HostStage.RETURNED)
+
+
+def is_expendable(poll: Poll, host: FreedHost) -> bool:
+    """Return whether an operator may be told that a wipe loses nothing."""
+    if not host.permitted or host.serving is None:
+        return False
+    is_storage_known = needs_storage_read(poll, host) and host.storage_risks is not None and not poll.memory.observes
+    if poll.parameters.storage and not is_storage_known:
+        return False
+    return not (data_risks(poll, host) or why_peers_may_be_dead(poll, host))
+
+
+def leaving_nodes(poll: Poll) -> frozenset[str]:
+    """Return the Nodes whose copies do not count. Two freed hosts that still run must not vouch for each other."""
+    nodes = {host.node for host in left_hosts(poll)}
+    nodes -= {machine.node for machine in poll.snapshot.machines}  # another host has taken the name
+    nodes |= {machine.node for machine in poll.snapshot.machines if is_departing(machine)}
+    return frozenset(filter(None, nodes))

@@ -1,0 +1,56 @@
+"""Record which Machines served when a removal was permitted. The checks relied on their copies of the data."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from guards.core.freed import FreedHost
+from guards.core.gate.machines.attribution import has_permit
+from guards.core.gate.machines.roster import is_departing
+from guards.core.model import Machine, Ready
+from guards.core.poll import Poll
+
+MOST_PEERS = 20
+"""In a larger cluster, the names are worth their room in the Lease only for a host that a run is to reboot."""
+
+
+def machines_that_are_down(poll: Poll) -> list[str]:
+    """Return the Machines that may hold data and whose Node is not known to be Ready, apart from those that leave."""
+    down = []
+    for machine in poll.snapshot.machines:
+        has_served = bool(machine.node) and not machine.node_never_ready
+        if has_served and not _is_up(machine) and not is_departing(machine):
+            down.append(machine.name)
+    return down
+
+
+def serving_machines(poll: Poll) -> list[str]:
+    return [machine.name for machine in poll.snapshot.machines if _is_up(machine) and not is_departing(machine)]
+
+
+def _is_up(machine: Machine) -> bool:
+    return bool(machine.node) and machine.node_ready is Ready.TRUE and not machine.paused  # a pause freezes the status
+
+
+def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
+    """Return the host with the present state of all Machines."""
+    serving = tuple(serving_machines(poll))
+    is_worth_storing = bool(host.installation) or len(serving) <= MOST_PEERS
+    return replace(host, down_before=tuple(machines_that_are_down(poll)), serving=serving if is_worth_storing else None)
+
+
+def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
+    """Stop relying on the Machines that left in good health with a permit, as a budget above one allows.
+
+    The permit for a repair excuses nothing, because that Machine's copies were lost before it.
+    """
+    excused = {host.machine for host in hosts.values() if host.permitted and host.machine in (host.serving or ())}
+    recorded = {host.machine for host in hosts.values() if host.serving}
+    for machine in poll.snapshot.machines:
+        if machine.name not in recorded and is_departing(machine) and _is_up(machine) and has_permit(poll, machine):
+            excused.add(machine.name)
+
+    updated = dict(hosts)
+    for server, host in hosts.items():
+        if host.serving:
+            updated[server] = replace(host, serving=tuple(name for name in host.serving if name not in excused))
+    return updated

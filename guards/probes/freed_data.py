@@ -1,0 +1,32 @@
+"""Ask the `storage` systems whether they need the disks of a freed host."""
+
+from functools import partial
+
+from guards.core.freed import DataRisk, FreedHost
+from guards.core.hosts.last_copies import leaving_nodes, pool_name, unwaived
+from guards.core.hosts.tracking import replacement_of
+from guards.core.poll import Poll
+from guards.probes.context import Context
+from guards.probes.volumes import for_a_failed_read, from_workload
+from guards.shared.remedies import in_workload_cluster
+from guards.shared.storage import parse_storage
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.copies import Wipe, lost_by
+
+
+def storage_risks(context: Context, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+    """Return the unwaived data that has no good copy on a Node that stays, and the systems that cannot be read."""
+    record = replacement_of(poll, host)
+    wipe = Wipe(host.node, leaving_nodes(poll), (record and record.departed_at) or host.since)
+    risks = []
+    for entry in parse_storage(poll.parameters.storage):
+        last_copies = from_workload(context, KUBECONFIGS, partial(lost_by, wipe, entry))
+        if isinstance(last_copies, str):
+            cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies, 400)}"
+            risks.append(DataRisk(pool_name(poll, host), cause, for_a_failed_read(context, last_copies)))
+            continue
+        for copy in last_copies:
+            remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in copy.remedies)
+            risks.append(DataRisk(copy.name, copy.text, remedies))
+    return unwaived(poll, risks)

@@ -1,0 +1,25 @@
+"""The volumes that the wipe of a freed host could destroy."""
+
+from collections.abc import Iterator
+
+from guards.kube.api.client import Client
+from guards.shared.remedies import safe
+from guards.shared.storage import Entry
+from guards.storage.copies import LastCopy, Wipe
+from guards.storage.longhorn import holds
+from guards.storage.longhorn.reading import read_state
+
+
+def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+    state = read_state(reader, entry.namespace)
+    had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)
+    for volume, replicas in holds.in_use(state):
+        if volume.sharded and had_disks:
+            yield holds.hold(wipe.node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
+        if not replicas and not volume.faulted:  # it was never written to
+            continue
+        if any(state.is_copy(replica) and replica.node not in wipe.leaving for replica in replicas):
+            continue
+        # A Replica that is deleted while its Node is gone leaves its data on the disk.
+        if len(replicas) < volume.replicas or any(replica.node == wipe.node for replica in replicas):
+            yield holds.hold(wipe.node, volume, "has no healthy replica on another Node", holds.spread(state, volume))

@@ -1,0 +1,57 @@
+"""Which volumes and snapshots need the disks of the freed host `a`."""
+
+import pytest
+
+from tests.support.storage.linstor import Replica, diskless
+from tests.support.storage.linstor_api import WIPED
+from tests.support.storage.wipes import DEPARTED_AT, lost
+
+LATER = int(DEPARTED_AT.timestamp()) + 60
+
+
+@pytest.mark.parametrize("tls", [{}, {"clientSecretName": "tls"}], ids=["API", "metrics"])
+@pytest.mark.parametrize("kind", ["LVM", "LVM_THIN"])
+@pytest.mark.parametrize("policy", ["Delete", "Retain"])
+def test_one_good_copy_elsewhere_is_needed_and_enough(linstor, client, policy, kind, tls):
+    linstor.cluster_ref |= tls
+    linstor.nodes["a"].policy, linstor.nodes["b"].pools["data"].kind = policy, kind
+    linstor.leave("a")
+    assert lost(WIPED, client, "a") == []
+    linstor.volumes["db"].replicas["b"].states = ["Diskless"]
+    assert lost(WIPED, client, "a") == ["apps/db"]
+    linstor.leave("b")
+    assert lost(WIPED, client, "a") == ["apps/db"]
+
+
+def test_copy_on_another_freed_host_does_not_count(client):
+    assert lost(WIPED, client, "a", "b") == ["apps/db"]
+
+
+@pytest.mark.parametrize("connection", [{"c": "Connecting"}, {"a": "StandAlone"}])
+def test_copy_that_is_cut_off_does_not_count(linstor, client, connection):
+    linstor.fail("a")
+    linstor.volumes["db"].replicas |= {"b": Replica(connections=connection), "c": diskless("TIE_BREAKER")}
+    assert lost(WIPED, client, "a") == ["apps/db"]
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("LVM", []), ("LVM_THIN", ["apps/db"])])
+def test_new_thin_replica_counts_only_for_a_new_volume(linstor, client, kind, expected):
+    linstor.leave("a")
+    linstor.fail("b")
+    linstor.nodes["c"].pools["data"].kind = kind
+    linstor.volumes["db"].replicas["c"] = Replica(created=LATER)
+    linstor.volume("new").replicas["c"] = Replica(created=LATER)
+    assert lost(WIPED, client, "a") == expected
+
+
+def test_volume_without_drbd_needs_only_its_own_host(linstor, client):
+    linstor.volume("here", "a", drbd=False)
+    linstor.volume("there", "c", drbd=False)
+    assert lost(WIPED, client, "a") == ["apps/here"]
+
+
+def test_snapshot_needs_another_working_node(linstor, client):
+    linstor.volumes["db"].snapshots = {"safe": ["a", "b"], "last": ["a", "c"]}
+    linstor.leave("a")
+    linstor.fail("c")
+    assert lost(WIPED, client, "a") == ["pvc-db/last"]

@@ -1,0 +1,14 @@
+"""Ask a storage system what the wipe of a freed host would cost."""
+
+from datetime import UTC, datetime
+
+from guards.kube.api.client import Client
+from guards.shared.storage import Entry
+from guards.storage.copies import Wipe, lost_by
+
+DEPARTED_AT = datetime(2026, 6, 1, tzinfo=UTC)
+
+
+def lost(entry: Entry, reader: Client, node: str, *also_leaving: str) -> list[str]:
+    """Return the names under which the losses are waived."""
+    return [copy.name for copy in lost_by(Wipe(node, frozenset({node, *also_leaving}), DEPARTED_AT), entry, reader)]
