@@ -214,13 +214,9 @@ def _single_claims(context: Context) -> Mapping[str | None, list[LastCopy]]:
     assert not isinstance(result, str)
     last = []
     for bound in result.local_outside(context.once(_questions), policy):
-        claim = bound.volume.claim
-        fix = safe(
-            f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)"
-        )
         for node in sorted(bound.nodes):
-            text = f"claim {claim} is on a disk of Node {node}, and no storage entry covers it"
-            last.append(LastCopy(node, claim, text, (fix,), "local-volume"))
+            text, fixes = advice.local_cause(bound, node), advice.local_answers(bound)
+            last.append(LastCopy(node, bound.volume.claim, text, fixes, "local-volume"))
     return _by_node(last)
 
 

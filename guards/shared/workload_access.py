@@ -30,6 +30,11 @@ LOCAL_VOLUMES = (Grant("", ("nodes", "persistentvolumeclaims", "persistentvolume
 """What `preconditions.localVolumes` needs to find the node-local volumes."""
 EXTERNAL_CEPHS = (Grant("ceph.rook.io", ("cephclusters",), ("list",), advisory=True),)
 """What it needs to see that the volumes of Rook's drivers are on a Ceph elsewhere."""
+STORAGE_SYSTEMS = (
+    Grant("longhorn.io", ("nodes",), ("list",), advisory=True),
+    Grant("piraeus.io", ("linstorsatellites",), ("list",), advisory=True),
+)
+"""What `preconditions.allVolumes` also needs, to see a system without volumes even while its pods are gone."""
 DISRUPTION_BUDGETS = (Grant("policy", ("poddisruptionbudgets",), ("list",)), Grant("", ("pods",), ("list",)))
 """What `preconditions.disruptionBudgets` needs."""
 

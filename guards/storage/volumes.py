@@ -9,6 +9,7 @@ from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import annotation, at, is_deleting, items, mapping, owner, required, string_map, text, texts
 from guards.kube.ports import Object
+from guards.storage.external import EXTERNAL_DRIVERS
 
 NODE = Kind("Node", "", "nodes", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
@@ -20,6 +21,8 @@ MOST_NAMESPACES = 100
 """For more namespaces than this, one list of all pods is quicker than a request for each."""
 _NOT_A_SOURCE = ("capacity", "claimRef", "nodeAffinity")
 """Any other mapping in the spec of a PersistentVolume is its source."""
+_REPLICA_COUNTS = ("numberOfReplicas", "repl", "replicaCount", "replicaNumber", "placementCount", "autoPlace")
+"""The parameters of a StorageClass that count replicas. Some drivers copy them into the attributes of a volume."""
 
 Requirement = tuple[str, str, tuple[str, ...]]
 """A requirement of a node selector: key, operator and values."""
@@ -60,6 +63,8 @@ class Source:
     """For Ceph, the attribute `clusterID`."""
     secret_namespace: str = ""
     """The namespace of the Secret with which a Node mounts it."""
+    has_one_replica: bool = False
+    """Whether its attributes say so. They are immutable, so it may have got more replicas since."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,7 +123,10 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
             by_label.setdefault(label, []).append(node)
     affinities = {volume.terms for volume in volumes}
     pinned = {terms: _pinned_to(terms, nodes, by_label) for terms in affinities}
-    placed = {volume.name: pinned[volume.terms] for volume in volumes}
+    placed: dict[str, set[str]] = {}
+    for volume in volumes:
+        # The affinity of an external volume names a zone, which may have only one Node.
+        placed[volume.name] = set() if volume.source.driver in EXTERNAL_DRIVERS else pinned[volume.terms]
 
     # A path that no affinity pins is on whichever Node mounts it.
     loose = [volume for volume in volumes if volume.is_path and not placed[volume.name]]
@@ -250,8 +258,16 @@ def _source(volume: Object) -> Source:
                 is_exported_by_a_pod=annotation(volume, "EXPORT_block") is not None,
                 cluster_id=text(source, "volumeAttributes", "clusterID"),
                 secret_namespace=text(source, "nodeStageSecretRef", "namespace"),
+                has_one_replica=_has_one_replica(mapping(source, "volumeAttributes")),
             )
     return Source()
+
+
+def _has_one_replica(attributes: Object) -> bool:
+    for key, value in attributes.items():
+        if key.rpartition("/")[2] in _REPLICA_COUNTS and value == "1":
+            return True
+    return attributes.get("dataLocality") == "strict-local"  # Longhorn allows that only with one replica
 
 
 def _uid_if_ephemeral(claim: Object) -> str:

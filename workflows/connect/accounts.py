@@ -11,6 +11,7 @@ from guards.shared.workload_access import (
     HEARTBEATS,
     KUBECONFIGS,
     LOCAL_VOLUMES,
+    STORAGE_SYSTEMS,
     Grant,
     storage_secret,
 )
@@ -73,6 +74,7 @@ def _reads(site: Site, cluster: Cluster) -> Iterator[Grant]:
         budgets = site.preconditions.disruption_budgets
         yield from DISRUPTION_BUDGETS if budgets and budgets.secret == KUBECONFIGS else ()
         yield from (*EXTERNAL_CEPHS, *LOCAL_VOLUMES) if site.preconditions.local_volumes else ()
+        yield from STORAGE_SYSTEMS if site.preconditions.all_volumes else ()
 
 
 def _of_check(check: ObjectCheck) -> Iterator[Grant]:

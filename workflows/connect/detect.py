@@ -6,20 +6,12 @@ from dataclasses import dataclass
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
-from guards.kube.fields import flag, text
-from guards.kube.ports import Object
 from guards.shared.storage import NAMESPACES, Disks, Entry, StorageKind
 from guards.storage.profile import profile_of
 from guards.storage.unguarded.decision import Policy
+from guards.storage.unguarded.signs import SIGNS, namespace_with_data
 from workflows.connect.volumes import OF_A_NEW_CONFIG, Survey, Unanswered, survey
 
-SIGNS = {
-    StorageKind.ROOK: Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",)),
-    StorageKind.LONGHORN: Kind("Node", "longhorn.io", "nodes", ("v1beta2",)),
-    StorageKind.CLOUDNATIVEPG: Kind("Cluster", "postgresql.cnpg.io", "clusters", ("v1",)),
-    StorageKind.LINSTOR: Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",)),
-}
-"""The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
 SERVICE = Kind("Service", "", "services", ("v1",))
 CHOICE = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
@@ -98,7 +90,7 @@ def _namespaces(client: Client, kind: StorageKind) -> set[str]:
     try:
         if kind is StorageKind.LINSTOR:
             return _linstor_namespaces(client)
-        return set(client.list(SIGNS[kind], "", "", _namespace_with_data)) - {""}
+        return set(client.list(SIGNS[kind], "", "", namespace_with_data)) - {""}
     except NotServed:
         return set()
 
@@ -107,11 +99,6 @@ def _linstor_namespaces(client: Client) -> set[str]:
     """Satellites have no namespace, so this finds the controller's Service."""
     if not client.list(SIGNS[StorageKind.LINSTOR], "", "", lambda _: None):
         return set()
-    found = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", _namespace_with_data)
+    found = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", namespace_with_data)
     # An external controller has no Service. The entry then holds every machine, which is safer than no entry.
     return set(found) or {NAMESPACES[StorageKind.LINSTOR]}
-
-
-def _namespace_with_data(item: Object) -> str:
-    """Return an object's namespace, or "" for a CephCluster that only stands for a Ceph elsewhere."""
-    return "" if flag(item, "spec", "external", "enable") else text(item, "metadata", "namespace")

@@ -11,8 +11,8 @@ from guards.shared.preconditions import is_waived
 from guards.shared.remedies import Remedy
 from guards.storage.copies import copies_of
 from guards.storage.unguarded import advice
-from guards.storage.unguarded.decision import RULE, Policy, holds, unguarded
-from guards.storage.unguarded.reading import lasting_volumes
+from guards.storage.unguarded.decision import RULE, Policy, holds
+from guards.storage.unguarded.reading import read_inventory
 from workflows.site import Cluster, Site
 
 OF_A_NEW_CONFIG = Policy(local_volumes=True, all_volumes=True)
@@ -47,11 +47,11 @@ def pools_of(cluster: Cluster) -> list[str]:
 
 def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
     """Return what is neither accounted for nor waived. Raises KubeError."""
-    volumes = lasting_volumes(workload, policy)
-    result = unguarded(volumes, policy, frozenset())
+    inventory = read_inventory(workload, policy)
+    result = inventory.unguarded(policy)
     if result.local and policy.entries:  # only then is it worth asking the storage systems
         covered = frozenset[str]().union(*(copies_of(entry, workload).covered for entry in policy.entries))
-        result = unguarded(volumes, policy, covered)
+        result = inventory.unguarded(policy, covered)
     questions = []
     for question in result.questions:
         if not is_waived(policy.waivers, RULE, question.name):

@@ -2,9 +2,8 @@
 
 from collections.abc import Iterator
 
-from guards.shared.storage import StorageKind
 from guards.shared.volumes import Data
-from guards.storage.unguarded.drivers import Cephs, Place, backend_of
+from guards.storage.unguarded.drivers import Cephs, backend_of
 from guards.storage.volumes import Source
 from workflows.site import Site
 from workflows.site.volume_levels import declarations_of
@@ -25,7 +24,4 @@ def doubtful_volumes(site: Site) -> Iterator[str]:
 
 
 def _is_on_the_machines(driver: str) -> bool:
-    backend = backend_of(Source(driver=driver), frozenset(), Cephs())
-    if backend.kind in (StorageKind.ROOK, StorageKind.LINSTOR):  # both can be mere clients of hosts elsewhere
-        return False
-    return backend.place is Place.MACHINES or driver in ("local", "hostPath")
+    return not backend_of(Source(driver=driver), frozenset(), Cephs()).can_be_external()

@@ -202,7 +202,8 @@ talos-config:
   do: Correct the [patch](configuration.md#talos-patches) or the version in git. To skip only the comparison of versions, waive
     `talos-config/POOL/version`. **If you waive a real error, the old machine is wiped, and its successor does not start.**
 unguarded-volume:
-  means: Neither `storage` nor `volumes` accounts for a bound volume, so the run waits before the first machine.
+  means: Neither `storage` nor `volumes` accounts for a bound volume or a storage system, so the run waits before the first machine.
+    A check for a whole driver does not account for a volume with one replica.
   do: Add one of the printed lines to `rollout.yaml`, stop the run, run `capi-rollout install`, and submit a new one.
     **Nothing protects a volume that you declare `external` or `disposable`.**
 version-skew:

@@ -63,7 +63,7 @@ class Preconditions(ClusterPreconditions):
     """
     all_volumes: bool = False
     """Hold a rollout until `storage` or `volumes` accounts for every bound volume that is not known to be external.
-    It turns on `localVolumes`.
+    Rook, Longhorn and LINSTOR need an answer even without a volume. It turns on `localVolumes`.
     """
 
     @model_validator(mode="before")

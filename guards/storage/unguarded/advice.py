@@ -5,25 +5,35 @@ import json
 from guards.shared.remedies import Remedy, Risk, safe
 from guards.shared.storage import NAMESPACES, StorageKind
 from guards.shared.text import printable
-from guards.storage.unguarded.decision import RULE, Policy, Question, Selector
+from guards.storage.unguarded.decision import ONE_CLAIM, RULE, BoundVolume, Policy, Question, Selector
 from guards.storage.unguarded.drivers import Place
+
+MOST_NAMED = 20
+"""How many claims a remedy names. A run stores its remedies in the Lease."""
 
 
 def cause(question: Question) -> str:
     """It has no count, which would change while the cause lasts."""
-    if question.is_unplaced:
-        place = "keep their data on a machine that cannot be identified"
-    elif question.is_node_local or question.backend.place is Place.MACHINES:
-        place = "keep their data on the machines"
-    else:
-        place = "may keep their data on the machines"
+    if not question.volumes:
+        system = f"{question.backend.kind} in namespace {printable(question.backend.namespace, 63)}"
+        return f"{system} can keep data on the machines without a PersistentVolume, and nothing accounts for that"
     example = printable(question.volumes[0].volume.claim, 320)
-    return f"the volumes of {_subject(question.selector)}, such as {example}, {place}, and nothing accounts for them"
+    volumes = f"the volumes of {_subject(question.selector)}, such as {example},"
+    if question.is_single_replica:
+        return f"{volumes} were created with one replica, so the check for their driver cannot guard them"
+    if _can_be_external(question):
+        likely = "probably" if question.backend.place is Place.MACHINES or question.is_node_local else "may"
+        place = f"{likely} keep their data on the machines"
+    elif question.is_unplaced:
+        place = "keep their data on a machine that cannot be identified"
+    else:
+        place = "keep their data on the machines"
+    return f"{volumes} {place}, and nothing accounts for them"
 
 
 def answers(question: Question, policy: Policy) -> tuple[Remedy, ...]:
     """Return the lines to choose from, each with the condition under which it is true."""
-    backend, selector = question.backend, question.selector
+    backend = question.backend
     remedies = []
     if question.is_unplaced:
         remedies.append(safe("bring back the Node or the pod of each such claim, or delete a claim whose data is gone"))
@@ -32,21 +42,79 @@ def answers(question: Question, policy: Policy) -> tuple[Remedy, ...]:
     elif question.is_node_local and all(entry.kind is not StorageKind.CLOUDNATIVEPG for entry in policy.entries):
         remedies.append(safe(f"if they belong to CloudNativePG, {_entry(StorageKind.CLOUDNATIVEPG, '')}"))
     if _can_be_external(question):
-        remedies.append(safe(f"if the data is outside the machines, {_add(selector, 'data: external')}"))
-    check = json.dumps(policy.cluster_checks[0]) if len(policy.cluster_checks) == 1 else "NAME"
-    remedies.append(safe(f"if your check {check} waits for the data's copies, {_add(selector, f'check: {check}')}"))
+        remedies.append(_external(question.selector))
+    remedies.append(_check(question, policy))
     if question.is_node_local:  # it loses nothing, because `local-volume` takes over
-        waive = f"add {RULE}/{question.name} to preconditions.waive"
+        waive = _waive(f"{RULE}/{question.name}")
         remedies.append(safe(f"to wait only at the machines that have them, and move the data, {waive}"))
-    remedies.append(Remedy(f"if the data may be lost, {_add(selector, 'data: disposable')}", loss=Risk.DATA))
-    return tuple(remedies)
+    return (*remedies, *(Remedy(text, loss=Risk.DATA) for text in _losses(question)))
+
+
+def local_cause(bound: BoundVolume, node: str) -> str:
+    """Return why a node-local volume holds its own machine."""
+    place = "is tied to" if bound.can_be_external else "is on a disk of"
+    return f"claim {bound.volume.claim} {place} Node {node}, and no storage entry covers it"
+
+
+def local_answers(bound: BoundVolume) -> tuple[Remedy, ...]:
+    claim = bound.volume.claim
+    fix = safe(f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)")
+    if bound.can_be_external:
+        return fix, _external((bound.backend.driver, bound.volume.storage_class))
+    return (fix,)
 
 
 def _can_be_external(question: Question) -> bool:
-    if question.is_node_local or question.is_unplaced:
-        return False
-    # Rook and LINSTOR can both be mere clients of storage hosts elsewhere.
-    return question.backend.place is Place.UNKNOWN or question.backend.kind in (StorageKind.ROOK, StorageKind.LINSTOR)
+    _, storage_class = question.selector
+    # A line for a class also releases the machines of that class's other volumes.
+    affected = question.volumes if storage_class is None else question.selected
+    return bool(affected) and all(bound.can_be_external for bound in affected)
+
+
+def _external(selector: Selector) -> Remedy:
+    return safe(f"if the data is outside the machines, {_add(selector, 'data: external')}")
+
+
+def _check(question: Question, policy: Policy) -> Remedy:
+    _, storage_class = question.selector
+    # The check of a storage system passes with a single replica, so it is never proposed for a class.
+    is_obvious = storage_class is None and len(policy.cluster_checks) == 1
+    check = json.dumps(policy.cluster_checks[0]) if is_obvious else "NAME"
+    copies = "the data's copies" if storage_class is None else f"the application's own copies of {_count(question)}"
+    return safe(f"if your check {check} waits for {copies}, {_add(question.selector, f'check: {check}')}")
+
+
+def _losses(question: Question) -> list[str]:
+    """Return the ways to give up data, the narrowest first.
+
+    The names are in the same remedy as the line, because a message can shorten a cause, or leave out a remedy.
+    """
+    if not question.volumes:
+        return [f"if it has no data on the machines that you need, {_waive(f'{RULE}/{question.name}')}"]
+    first, *others = question.volumes
+    claim = "NAMESPACE/CLAIM" if others else printable(first.volume.claim, 320)
+    rule = "local-volume/" if all(bound.nodes for bound in question.volumes) else ONE_CLAIM
+    condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
+    disposable = _add(question.selector, "data: disposable")
+    return [
+        f"if one claim {condition}, {_waive(rule + claim)}",
+        f"if {_count(question)} ({_names(question)}) and all future ones may be lost, {disposable}",
+    ]
+
+
+def _count(question: Question) -> str:
+    return "1 claim" if len(question.selected) == 1 else f"all {len(question.selected)} claims"
+
+
+def _names(question: Question) -> str:
+    names = ", ".join(printable(bound.volume.claim, 320) for bound in question.selected[:MOST_NAMED])
+    if others := question.selected[MOST_NAMED:]:
+        return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
+    return names
+
+
+def _waive(waiver: str) -> str:
+    return f"add {waiver} to preconditions.waive"
 
 
 def _entry(kind: StorageKind, namespace: str) -> str:

@@ -7,12 +7,14 @@ from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode
 from guards.shared.preconditions import Probe, is_waived, parse_probes
 from guards.shared.rules import RuleId
-from guards.shared.storage import Entry, StorageKind, parse_storage
+from guards.shared.storage import Entry, parse_storage
 from guards.shared.volumes import Data, Declaration, parse_volumes
-from guards.storage.unguarded.drivers import NFS_IN_CLUSTER, Backend, Place
+from guards.storage.unguarded.drivers import NFS_IN_CLUSTER, Backend, Place, system_name
 from guards.storage.volumes import Volume
 
 RULE: RuleId = "unguarded-volume"
+ONE_CLAIM = f"{RULE}/claim/"
+"""The start of a waiver for single claims."""
 Selector = tuple[str | None, str | None]
 """The driver and the StorageClass of a line of `volumes`. None matches any."""
 
@@ -45,6 +47,13 @@ class Policy:
         """The names of the checks that hold every pool."""
         return [check.name for check in self.checks if not check.pool]
 
+    def has_entry(self, system: str) -> bool:
+        return any(system_name(entry.kind, entry.namespace) == system for entry in self.entries)
+
+    def waives_claim(self, claim: str) -> bool:
+        """A pattern for drivers or classes, such as `c*`, must not match a claim by accident."""
+        return is_waived((waiver for waiver in self.waivers if waiver.startswith(ONE_CLAIM)), RULE, f"claim/{claim}")
+
 
 @dataclass(frozen=True, slots=True)
 class BoundVolume:
@@ -62,6 +71,15 @@ class BoundVolume:
             return False
         return self.volume.is_path or bool(self.nodes)
 
+    @property
+    def can_be_external(self) -> bool:
+        return self.backend.can_be_external(is_pinned=self.is_located)
+
+    @property
+    def its_class(self) -> Selector:
+        """The narrowest line that selects it."""
+        return (None, self.volume.storage_class) if self.volume.storage_class else (self.backend.driver, "")
+
 
 @dataclass(frozen=True, slots=True)
 class Question:
@@ -70,11 +88,20 @@ class Question:
     selector: Selector
     backend: Backend
     volumes: tuple[BoundVolume, ...]
+    """Empty if the question is about a storage system itself."""
+    selected: tuple[BoundVolume, ...] = ()
+    """All volumes that the line would decide. It can select more than the question is about."""
+    is_single_replica: bool = False
+    """Whether their driver has a check, which cannot guard them."""
 
     @property
     def name(self) -> str:
         """The name by which it is waived. A waiver for some volumes of a driver must not match the others."""
         driver, storage_class = self.selector
+        if not self.volumes:
+            return f"system/{self.backend.system}"
+        if self.is_single_replica:
+            return f"{storage_class or driver}/single-replica"
         if self.is_node_local:
             return storage_class or f"{driver}/node-local"
         if self.is_unplaced:
@@ -83,11 +110,11 @@ class Question:
 
     @property
     def is_node_local(self) -> bool:
-        return self.volumes[0].is_located
+        return bool(self.volumes) and self.volumes[0].is_located
 
     @property
     def is_unplaced(self) -> bool:
-        return self.volumes[0].is_unplaced
+        return bool(self.volumes) and self.volumes[0].is_unplaced
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,36 +135,56 @@ class Unguarded:
 def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str]) -> Unguarded:
     """Sort the volumes. `covered` has the claims whose node-local volumes a `storage` entry looks after."""
     declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
-    groups: dict[tuple[Selector, str, bool], list[BoundVolume]] = {}
+    groups: dict[tuple[Selector, str, bool, bool], list[BoundVolume]] = {}
+    selected: dict[Selector, list[BoundVolume]] = {}
     local = []
     for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
+        if bound.backend.place is Place.EXTERNAL or (bound.nodes and bound.volume.claim in covered):
+            continue
+        for selector in _deciding_selectors(bound, declarations):
+            selected.setdefault(selector, []).append(bound)
         declaration = _declaration_for(bound, declarations, policy)
-        if bound.nodes:
-            if bound.volume.claim in covered or _releases_its_machine(bound, declaration):
-                continue
+        if bound.nodes and not _releases_its_machine(bound, declaration):
             local.append(bound)
-            may_have_moved = bound.backend.replicates and not bound.is_located
-            if not (policy.all_volumes or may_have_moved):
-                continue  # it holds only its machine
-            if is_waived(policy.waivers, "local-volume", bound.volume.claim):
-                continue  # it may be lost
-        if declaration or bound.backend.place is Place.EXTERNAL or _has_entry(bound.backend, policy):
-            continue  # it is accounted for
-        group = (_selector(bound), bound.backend.namespace, bound.is_located)
-        groups.setdefault(group, []).append(bound)
-    questions = [_question(selector, members) for (selector, _, _), members in groups.items()]
+        if _needs_an_answer(bound, declaration, policy):
+            is_single = _escapes_the_check(bound, declaration)
+            selector = bound.its_class if is_single else _selector(bound)
+            groups.setdefault((selector, bound.backend.namespace, bound.is_located, is_single), []).append(bound)
+    questions = []
+    for (selector, _, _, is_single), members in groups.items():
+        reach = tuple(selected.get(selector, members))
+        questions.append(Question(selector, _backend_of(members), tuple(members), reach, is_single))
     return Unguarded(tuple(sorted(questions, key=lambda question: question.name)), tuple(local))
 
 
 def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:
     """Return whether the question holds a rollout of the pools with these keys. Otherwise it is a warning."""
-    if policy.all_volumes:
+    if policy.all_volumes or (policy.local_volumes and question.is_single_replica):
         return True
     if not policy.local_volumes or question.backend.place is not Place.MACHINES:
         return False
     # A config from before `volumes` could not state what a check is for, so any check may be the one.
     checked = {check.pool for check in policy.checks}
     return "" not in checked and not checked.issuperset(pools)
+
+
+def _needs_an_answer(bound: BoundVolume, declaration: Declaration | None, policy: Policy) -> bool:
+    if policy.has_entry(bound.backend.system) or policy.waives_claim(bound.volume.claim):
+        return False
+    if bound.nodes:
+        may_have_moved = bound.backend.replicates and not bound.is_located
+        if not (policy.all_volumes or may_have_moved):
+            return False  # it holds only its machine
+        if is_waived(policy.waivers, "local-volume", bound.volume.claim):
+            return False  # it may be lost
+    return declaration is None or (_escapes_the_check(bound, declaration) and not bound.is_located)
+
+
+def _escapes_the_check(bound: BoundVolume, declaration: Declaration | None) -> bool:
+    """A single replica is healthy until it is wiped. Only a line for its class says that the application has copies."""
+    if declaration is None or not declaration.check:
+        return False
+    return declaration.storage_class is None and bound.volume.source.has_one_replica
 
 
 def _selector(bound: BoundVolume) -> Selector:
@@ -148,44 +195,39 @@ def _selector(bound: BoundVolume) -> Selector:
     """
     if not (bound.is_located or bound.is_unplaced):
         return bound.backend.driver, None
-    if bound.volume.storage_class:
-        return None, bound.volume.storage_class
-    return bound.backend.driver, ""
+    return bound.its_class
 
 
-def _question(selector: Selector, members: list[BoundVolume]) -> Question:
-    backend = members[0].backend
+def _backend_of(members: list[BoundVolume]) -> Backend:
     if any(bound.backend.place is Place.MACHINES for bound in members):
-        backend = replace(backend, place=Place.MACHINES)
-    return Question(selector, backend, tuple(members))
+        return replace(members[0].backend, place=Place.MACHINES)
+    return members[0].backend
+
+
+def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, Declaration]) -> list[Selector]:
+    """Return the selectors that match the volume, from the most specific one to the first that has a line."""
+    drivers = [bound.backend.driver]
+    if bound.backend.driver not in (NFS_IN_CLUSTER, bound.volume.source.driver):
+        drivers.insert(0, bound.volume.source.driver)
+    selectors: list[Selector] = [(driver, bound.volume.storage_class) for driver in (*drivers, None)]
+    selectors += [(driver, None) for driver in drivers]
+    for count, selector in enumerate(selectors, 1):
+        if selector in lines:
+            return selectors[:count]
+    return selectors
 
 
 def _declaration_for(bound: BoundVolume, lines: Mapping[Selector, Declaration], policy: Policy) -> Declaration | None:
     """Return the most specific line that selects the volume. None also if that line's check does not exist."""
-    drivers = [bound.backend.driver]
-    if bound.backend.driver != NFS_IN_CLUSTER:
-        drivers.insert(0, bound.volume.source.driver)
-    selectors: list[Selector] = [(driver, bound.volume.storage_class) for driver in (*drivers, None)]
-    selectors += [(driver, None) for driver in drivers]
-    for selector in selectors:
-        if line := lines.get(selector):
-            return line if line.data or line.check in policy.cluster_checks else None
-    return None
+    line = lines.get(_deciding_selectors(bound, lines)[-1])
+    return line if line and (line.data or line.check in policy.cluster_checks) else None
 
 
 def _releases_its_machine(bound: BoundVolume, declaration: Declaration | None) -> bool:
-    if declaration is None:
+    if declaration is None or _escapes_the_check(bound, declaration):
         return False
     if declaration.data is Data.DISPOSABLE or declaration.storage_class is not None:
         return True
     # A storage system may pin a volume that has one replica. It is healthy until its machine is wiped, so a line about
     # the whole system does not speak for it.
     return not bound.backend.replicates
-
-
-def _has_entry(backend: Backend, policy: Policy) -> bool:
-    for entry in policy.entries:
-        # Only Rook can run several systems in one cluster.
-        if entry.kind is backend.kind and (entry.kind is not StorageKind.ROOK or entry.namespace == backend.namespace):
-            return True
-    return False

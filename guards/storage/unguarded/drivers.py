@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from guards.shared.storage import NAMESPACES, StorageKind
+from guards.storage.external import EXTERNAL_DRIVERS
 from guards.storage.volumes import Source
 
 NFS = "nfs"
@@ -21,17 +22,8 @@ _REPLICATING = frozenset({
 _ON_THE_MACHINES = _REPLICATING | frozenset({
     "topolvm.io", "topolvm.cybozu.com", "local.csi.openebs.io", "zfs.csi.openebs.io", "directpv-min-io",
 })  # fmt: skip
-_EXTERNAL = frozenset({
-    # Clouds and hypervisors
-    "ebs.csi.aws.com", "efs.csi.aws.com", "fsx.csi.aws.com", "awsElasticBlockStore",
-    "disk.csi.azure.com", "file.csi.azure.com", "azureDisk", "azureFile", "pd.csi.storage.gke.io", "gcePersistentDisk",
-    "cinder.csi.openstack.org", "cinder", "csi.vsphere.vmware.com", "vsphereVolume",
-    "csi.hetzner.cloud", "dobs.csi.digitalocean.com",
-    # Appliances
-    "csi.trident.netapp.io", "csi.san.synology.com", "csi.hpe.com", "block.csi.ibm.com", "fc",
-    "csi-powermax.dellemc.com", "csi-powerstore.dellemc.com", "csi-isilon.dellemc.com", "csi-unity.dellemc.com",
-})  # fmt: skip
-"""Protocols such as NFS, iSCSI, SMB and RBD are missing on purpose: the machines themselves can serve them."""
+_EITHER = frozenset({"pxd.portworx.com", "portworxVolume"})
+"""These replicate over the machines' disks, or attach the volumes of an appliance."""
 _CEPH = re.compile(r"(?:(.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
 _GENERATED_ID = re.compile(r"[-0-9a-f]{32,36}")
 _SERVICE = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")
@@ -54,9 +46,22 @@ class Backend:
     """The namespace of that entry. Only Rook's volumes show it; the others have the default."""
 
     @property
+    def system(self) -> str:
+        """The name of the system that an entry would cover. Empty if there is none."""
+        return system_name(self.kind, self.namespace) if self.kind else ""
+
+    @property
     def replicates(self) -> bool:
         """Whether it is known to spread data over several machines."""
         return self.kind is not None or self.driver in _REPLICATING
+
+    def can_be_external(self, *, is_pinned: bool = False) -> bool:
+        """An affinity for one Node proves little, because a zone or a hypervisor may have only that Node."""
+        if self.kind is StorageKind.LINSTOR:
+            return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
+        if self.driver in ("local", "hostPath"):
+            return False
+        return self.place is not Place.MACHINES or self.kind is StorageKind.ROOK or self.driver in _EITHER
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,8 +73,20 @@ class Cephs:
     others: Place = Place.MACHINES
 
 
+def backend_of_system(kind: StorageKind, namespace: str) -> Backend:
+    """Return the backend that the volumes of a system on the machines have by default."""
+    drivers = {its_kind: driver for driver, its_kind in _WITH_AN_ENTRY.items()}
+    drivers[StorageKind.ROOK] = f"{namespace}.rbd.csi.ceph.com"
+    return Backend(drivers[kind], Place.MACHINES, kind, namespace)
+
+
 def is_ceph(source: Source) -> bool:
     return _CEPH.fullmatch(source.driver) is not None
+
+
+def system_name(kind: StorageKind, namespace: str) -> str:
+    """Only Rook can run several systems in one cluster."""
+    return f"{kind}/{namespace}" if kind is StorageKind.ROOK else str(kind)
 
 
 def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backend:
@@ -82,7 +99,7 @@ def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backen
         return _nfs(source, node_addresses)
     if driver in _ON_THE_MACHINES:
         return Backend(driver, Place.MACHINES)
-    return Backend(driver, Place.EXTERNAL if driver in _EXTERNAL else Place.UNKNOWN)
+    return Backend(driver, Place.EXTERNAL if driver in EXTERNAL_DRIVERS else Place.UNKNOWN)
 
 
 def _ceph(source: Source, prefix: str, cephs: Cephs) -> Backend:

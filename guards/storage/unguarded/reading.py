@@ -1,6 +1,7 @@
 """Read what the decision needs from a workload cluster."""
 
 from collections.abc import Set
+from dataclasses import dataclass, replace
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
@@ -8,22 +9,36 @@ from guards.kube.fields import flag, text
 from guards.storage.rook.objects import CEPH_CLUSTER, MONITORS, OSDS
 from guards.storage.rook.operator import OPERATOR
 from guards.storage.unguarded.decision import BoundVolume, Policy, Unguarded, unguarded
-from guards.storage.unguarded.drivers import Cephs, Place, backend_of, is_ceph
+from guards.storage.unguarded.drivers import Backend, Cephs, Place, backend_of, is_ceph
+from guards.storage.unguarded.signs import systems_on_the_machines
+from guards.storage.unguarded.systems import system_questions
 from guards.storage.volumes import NODE, POD, VOLUME, ephemeral_claims, nodes_by_volume, read_node, read_volume
 
 
+@dataclass(frozen=True, slots=True)
+class Inventory:
+    volumes: list[BoundVolume]
+    systems: list[Backend]
+
+    def unguarded(self, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
+        result = unguarded(self.volumes, policy, covered)
+        of_systems = system_questions(self.systems, self.volumes, result.questions, policy)
+        return replace(result, questions=(*result.questions, *of_systems))
+
+
 def read_unguarded(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
-    """Return the volumes that nothing accounts for; see `unguarded`. Raises KubeError."""
-    return unguarded(lasting_volumes(reader, policy, covered), policy, covered)
+    """Return the volumes and systems that nothing accounts for; see `unguarded`. Raises KubeError."""
+    return read_inventory(reader, policy, covered).unguarded(policy, covered)
 
 
-def lasting_volumes(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> list[BoundVolume]:
-    """Return the bound volumes that outlive their pod, or none if all are accounted for. Raises KubeError."""
+def read_inventory(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Inventory:
+    """Return the systems and the volumes that outlive their pod, unless all are accounted for. Raises KubeError."""
     volumes = _bound_volumes(reader)
-    if unguarded(volumes, policy, covered) == Unguarded():
-        return []  # this saves the list of all claims
+    systems = systems_on_the_machines(reader, policy) if policy.all_volumes else []
+    if not systems and unguarded(volumes, policy, covered) == Unguarded():
+        return Inventory([], [])  # this saves the list of all claims
     ephemeral = ephemeral_claims(reader)
-    return [bound for bound in volumes if bound.volume.claim_uid not in ephemeral]
+    return Inventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
 
 
 def _bound_volumes(reader: Client) -> list[BoundVolume]:

@@ -208,7 +208,7 @@ def test_a_ceph_is_external_only_if_its_own_ceph_cluster_can_be_read_and_says_so
     world.add("cephclusters", "far", "far", spec={"external": {"enable": True}})
     world.add("cephclusters", "near", "near", spec={})
     world.claim("a", csi(ROOK, clusterID="far"))
-    assert waits(**ALL) == []
+    assert waits(**ALL) == [f"{RULE}/system/rook/near"]
     assert questions(world), "this account may not list CephClusters"
     world.claim("b", csi(ROOK, clusterID="near"))
     assert waits() == [f"{RULE}/{ROOK}"]

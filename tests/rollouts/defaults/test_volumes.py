@@ -4,6 +4,8 @@ import pytest
 import yaml
 
 from guards.checks.session import WorkloadCluster
+from guards.kube.access import LEASE
+from guards.shared.naming import lease_name
 from tests.support.connect.sites import site
 from tests.support.connect.volumes import NFS, printed_lines
 from tests.support.plan.live import Live
@@ -164,3 +166,29 @@ def test_failed_read_does_not_release_a_held_run(world, lab, monkeypatch, precon
     run = lab.run(200, **settings(preconditions | {"waive": ["local-volume"]}))
     assert run.logged(RULE)
     assert lab.removed == []
+
+
+def test_further_claim_does_not_page_again(world, lab):
+    world.claim("a", LONGHORN)
+    lab.after(60, world.claim, "b", LONGHORN)
+    assert_held(attempt(lab, seconds=250))
+    assert len(lab.urgent) == 1
+
+
+def test_ceph_that_appears_during_a_rollout_holds_this_run_and_the_next(world):
+    lab = Live("w", workers={"w": 2})
+    lab.on_removal("w-1", world.add, "cephclusters", "s3", "rook-ceph")
+    assert lab.run(120, **settings()).logged(RULE)
+    assert lab.rerun(120, **settings()).logged(RULE)
+    assert lab.removed == ["w-1"]
+    lab.rerun(**settings(ALL | {"waive": [f"{RULE}/system/rook/rook-ceph"]})).succeeded()
+
+
+def test_names_of_many_claims_fit_into_the_lease(world):
+    pools = {f"p{number}": 1 for number in range(20)}
+    lab = Live(*pools, workers=pools)
+    for number in range(250):
+        world.claim(f"{'x' * 100}-{number}", {"csi": {"driver": f"csi{number % 10}.example.org"}})
+    assert_held(attempt(lab, seconds=20))
+    lease = lab.get(LEASE, "default", lease_name("homelab"))
+    assert len(str(lease["metadata"]["annotations"])) < 128 * 1024

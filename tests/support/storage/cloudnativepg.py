@@ -16,7 +16,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.shared.workload_access import DISRUPTION_BUDGETS, EXTERNAL_CEPHS, Grant
+from guards.shared.workload_access import DISRUPTION_BUDGETS, EXTERNAL_CEPHS, STORAGE_SYSTEMS, Grant
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.steps import Call
 from tests.support.storage.grants import is_granted
@@ -142,7 +142,8 @@ class Account:
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], Any]) -> list[Any]:
         self._require("list", kind, namespace)
-        found = (item for (plural, _), item in self.world.objects.items() if plural == kind.plural)
+        wanted = kind.resource if kind.group == "longhorn.io" else kind.plural  # it has Nodes of its own
+        found = (item for (plural, _), item in self.world.objects.items() if plural == wanted)
         found = (item for item in found if namespace in ("", item["metadata"].get("namespace")))
         key, _, value = labels.partition("=")
         found = (item for item in found if not key or key in item["metadata"].get("labels", {}))
@@ -166,6 +167,6 @@ class Account:
 
 
 def serve(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
-    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS, *EXTERNAL_CEPHS))
+    reader = world.account((*profile(KEPT).reads, *DISRUPTION_BUDGETS, *EXTERNAL_CEPHS, *STORAGE_SYSTEMS))
     monkeypatch.setattr(WorkloadCluster, "session", lambda *_: nullcontext(reader))
     return world

@@ -51,3 +51,14 @@ def test_doctor_passes_no_volumes_unread_and_only_warns_where_a_run_does(world):
     assert doctor_row(world)["result"] == "bad"
     world.configure(preconditions={"localVolumes": True}, checks=[check("Node")])
     assert doctor_row(world)["result"] == "unknown"
+
+
+def test_doctor_asks_about_a_system_without_volumes_with_the_runs_account(init):
+    init.workload.put(item("piraeus.io/v1", "LinstorSatellite", "host-1"))
+    entry, _check = printed_lines(init.run("init").stderr)
+    init.connect()
+    (role,) = init.workload.all("ClusterRole").values()
+    assert {"apiGroups": ["piraeus.io"], "resources": ["linstorsatellites"], "verbs": ["list"]} in role["rules"]
+    assert doctor_row(init)["result"] == "bad"
+    paste(init.folder / "rollout.yaml", *entry)
+    assert doctor_row(init)["result"] == "good"

@@ -1,0 +1,41 @@
+"""Decide which storage systems on the machines need an answer for data that has no bound volume. No I/O."""
+
+from collections.abc import Collection, Iterable
+
+from guards.shared.preconditions import is_waived
+from guards.shared.storage import StorageKind
+from guards.storage.unguarded.decision import RULE, BoundVolume, Policy, Question
+from guards.storage.unguarded.drivers import Backend, Cephs, backend_of
+from guards.storage.volumes import Source
+
+
+def system_questions(
+    systems: Iterable[Backend], volumes: Collection[BoundVolume], asked: Iterable[Question], policy: Policy
+) -> list[Question]:
+    """Return the questions about these systems, which have no entry. `asked` are those about the volumes."""
+    pending = set()
+    for question in asked:
+        # It offers the same entry, which answers both. A run leaves out a node-local one that it does not reach.
+        if not question.is_node_local and not is_waived(policy.waivers, RULE, question.name):
+            pending.add(question.backend.system)
+    questions = []
+    for backend in systems:
+        drivers = {bound.backend.driver for bound in volumes if bound.backend.system == backend.system}
+        if backend.system not in pending and not _is_answered(backend, drivers, policy):
+            questions.append(Question((backend.driver, None), backend, ()))
+    return questions
+
+
+def _is_answered(backend: Backend, drivers_in_use: Collection[str], policy: Policy) -> bool:
+    # Ceph can also serve objects and other clusters, so giving up its volumes does not give up all its data.
+    has_only_volumes = backend.kind is not StorageKind.ROOK
+    if has_only_volumes and drivers_in_use:
+        return True  # each of them needs an answer of its own
+    for line in policy.declarations:
+        if not line.driver or line.storage_class is not None:
+            continue
+        by_name = backend_of(Source(driver=line.driver), frozenset(), Cephs())
+        is_about_it = line.driver in drivers_in_use or by_name.system == backend.system
+        if is_about_it and (line.check in policy.cluster_checks or (has_only_volumes and line.data)):
+            return True
+    return False

@@ -1,0 +1,230 @@
+"""An answer about volumes gives up only what the user has seen, and covers only what it can guard."""
+
+import re
+
+import pytest
+import yaml
+
+from guards.kube.errors import Unreachable
+from guards.shared.check_specs import encode
+from guards.shared.preconditions import valid_waiver
+from guards.shared.sentences import advised
+from guards.shared.storage import Disks, Entry, StorageKind
+from guards.shared.volumes import Data, Declaration
+from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.storage.unguarded.advice import answers, cause
+from guards.storage.unguarded.decision import Policy
+from guards.storage.unguarded.reading import read_unguarded
+from guards.storage.volumes import local_volumes
+from tests.guards.probes.test_unguarded import (
+    ALL,
+    LINSTOR,
+    LOCAL,
+    LONGHORN,
+    ROOK,
+    RULE,
+    check,
+    csi,
+    probed,
+    questions,
+    waits,
+)  # fmt: skip
+from tests.guards.probes.test_unguarded import world as world
+from tests.guards.probes.test_volumes import held
+from tests.support.connect.volumes import printed_lines
+from tests.support.gate.polls import OLD
+from tests.support.storage.cloudnativepg import Account, on
+
+FAST, CHECKED = {"storageClassName": "fast"}, {"checks": encode([check()])}
+SINGLE = csi(LONGHORN, numberOfReplicas="1") | FAST
+OF_LONGHORN = Declaration(LONGHORN, check="copies")
+
+
+def advice(*lines, **state):
+    wait = next(iter(held(probed(*lines, w=OLD, **state))))
+    return advised(wait.reason, wait.remedies)
+
+
+def last_waiver(text):
+    return valid_waiver(re.findall(r"add (\S+) to preconditions.waive", text)[-1])
+
+
+def printed(text, word):
+    (line,) = [line for line, _ in printed_lines(text) if word in line]
+    (keys,) = yaml.safe_load(line)
+    data = Data(keys["data"]) if "data" in keys else None
+    return Declaration(keys.get("driver"), keys.get("storageClass"), data, keys.get("check"))
+
+
+@pytest.mark.parametrize("source", [LOCAL | on("node-w-1"), LOCAL, csi(LONGHORN)], ids=["local", "unplaced", "spread"])
+def test_claims_are_named_and_the_waiver_for_one_comes_first(world, source):
+    for name in ("cache", "photos"):
+        world.claim(name, source)
+    text = advice(**ALL)
+    assert text.index("NAMESPACE/CLAIM") < text.index("2 claims (db/cache, db/photos)") < text.index("disposable")
+    cache, photos = (last_waiver(text).replace("NAMESPACE/CLAIM", name) for name in ("db/cache", "db/photos"))
+    assert last_waiver(advice(waive=cache, **ALL)) == photos
+    assert waits(waive=f"{cache},{photos}", **ALL) == []
+
+
+def test_line_names_every_claim_that_it_would_decide_and_no_other(world):
+    world.claim("cache", LOCAL | on("node-w-1"))
+    world.claim("idle", LOCAL)
+    world.claim("later", LOCAL | on("node-cp-1"))
+    world.claim("other", LOCAL | on("node-w-1") | {"storageClassName": "slow"})
+    world.claim("own-line", csi(LONGHORN) | FAST)
+    text = advice(Declaration(LONGHORN, "fast", check="copies"), **CHECKED, **ALL)
+    assert "3 claims (db/cache, db/idle, db/later)" in text
+
+
+def test_no_shortened_message_has_the_line_without_the_claims(world):
+    for number in range(25):
+        world.claim(f"data-{number:02}", LOCAL | on("node-w-1"))
+    (question,) = questions(world)
+    texts = [advised(cause(question), answers(question, Policy()), limit) for limit in range(200, 2000, 50)]
+    assert {("disposable" in text, "db/data-19, and 5 more" in text) for text in texts} == {(False,) * 2, (True,) * 2}
+
+
+def test_pattern_for_drivers_waives_no_claim(world):
+    world.claim("data", csi(LONGHORN))
+    assert waits(waive=f"{RULE}/c*,local-volume", **ALL) == [f"{RULE}/{LONGHORN}"]
+
+
+@pytest.mark.parametrize("state", [ALL, {}], ids=["allVolumes", "localVolumes"])
+@pytest.mark.parametrize(
+    ("driver", "attribute", "one", "more"),
+    [
+        (LONGHORN, "numberOfReplicas", "1", "2"),
+        (LONGHORN, "dataLocality", "strict-local", "best-effort"),
+        ("io.openebs.csi-mayastor", "repl", "1", "3"),
+        (LINSTOR, f"{LINSTOR}/placementCount", "1", "2"),
+        ("csi.example.org", "replicaCount", "1", "10"),
+    ],
+)
+def test_only_the_check_of_its_class_guards_a_single_replica(world, driver, attribute, one, more, state):
+    of_driver = Declaration(driver, check="copies")
+    world.claim("safe", csi(driver, **{attribute: more}))
+    assert waits(of_driver, **CHECKED, **state) == []
+    world.claim("data", csi(driver, **{attribute: one}) | FAST)
+    assert waits(of_driver, **CHECKED, **state) == [f"{RULE}/fast/single-replica"]
+    assert waits(of_driver, Declaration(None, "fast", check="copies"), **CHECKED, **state) == []
+
+
+def test_single_replica_is_not_offered_the_drivers_check_and_can_be_waived(world):
+    world.claim("data", SINGLE)
+    text = advice(OF_LONGHORN, **CHECKED)
+    assert printed(text, "check") == Declaration(None, "fast", check="NAME")
+    assert waits(OF_LONGHORN, waive=last_waiver(text), **CHECKED) == []
+    assert waits(Declaration(LONGHORN, data=Data.DISPOSABLE)) == []
+
+
+def test_entry_judges_single_replicas_itself(world):
+    world.claim("data", SINGLE)
+    entry = Entry(StorageKind.LONGHORN, Disks.WIPED, "longhorn-system")
+    policy = Policy(all_volumes=True, entries=(entry,), declarations=(OF_LONGHORN,), checks=(check(),))
+    assert read_unguarded(world.account(LOCAL_VOLUMES), policy).questions == ()
+
+
+def test_pinned_single_replica_of_an_unknown_driver_holds_its_machine(world):
+    world.claim("data", csi("csi.example.org", repl="1") | on("node-w-1"))
+    assert waits(Declaration("csi.example.org", check="copies"), **CHECKED, **ALL) == ["local-volume/db/data"]
+
+
+@pytest.mark.parametrize(
+    ("plural", "namespace", "name", "entry"),
+    [
+        ("cephclusters", "s3", "rook/s3", 'rook, namespace: "s3"'),
+        ("nodes.longhorn.io", "longhorn-system", "longhorn", "longhorn"),
+        ("linstorsatellites", "", "linstor", "linstor"),
+    ],
+)
+def test_system_without_volumes_holds_until_it_has_an_answer(world, plural, namespace, name, entry):
+    world.add(plural, "one", namespace)
+    assert waits() == []
+    assert waits(**CHECKED, **ALL) == [f"{RULE}/system/{name}"]
+    text = advice(**CHECKED, **ALL)
+    assert printed_lines(text)[0] == (f"- {{kind: {entry}, disks: wiped}}", "storage")
+    assert waits(printed(text, "check"), **CHECKED, **ALL) == []
+    assert waits(printed(text, "check"), **ALL), "the check does not exist"
+    assert waits(Declaration("nfs", check="copies"), **CHECKED, **ALL)
+    assert waits(waive=last_waiver(text), **ALL) == []
+
+
+@pytest.mark.parametrize(
+    ("kind", "labels"),
+    [
+        (StorageKind.ROOK, {"app": "rook-ceph-osd"}),
+        (StorageKind.LONGHORN, {"app": "longhorn-manager"}),
+        (StorageKind.LINSTOR, {"app.kubernetes.io/component": "linstor-satellite"}),
+    ],
+)
+def test_account_of_an_earlier_release_sees_a_system_by_its_pods(world, kind, labels):
+    world.add("pods", "one", "disks", {"labels": labels})
+    assert [(question.backend.kind, question.backend.namespace) for question in questions(world)] == [(kind, "disks")]
+    assert questions(world, Entry(kind, Disks.WIPED, "disks")) == ()
+
+
+def test_systems_that_cannot_be_read_hold(world, monkeypatch):
+    def require(_account, _verb, kind, _namespace):
+        if kind.plural == "cephclusters":
+            raise Unreachable("connection reset")
+
+    monkeypatch.setattr(Account, "_require", require)
+    assert waits(waive="local-volume", **ALL) == [f"{RULE}/w"]
+
+
+def test_answer_for_cephs_volumes_does_not_give_up_its_other_data(world):
+    world.add("cephclusters", "one", "s3")
+    world.claim("cache", csi(ROOK, clusterID="s3") | FAST)
+    assert waits(**ALL) == [f"{RULE}/{ROOK}"]
+    assert waits(waive=f"{RULE}/{ROOK}", **ALL) == [f"{RULE}/system/rook/s3"]
+    for line in (Declaration(ROOK, data=Data.DISPOSABLE), Declaration(ROOK, "fast", check="copies")):
+        assert waits(line, **CHECKED, **ALL) == [f"{RULE}/system/rook/s3"]
+    assert waits(Declaration(ROOK, check="copies"), **CHECKED, **ALL) == []
+
+
+def test_volume_that_the_rollout_does_not_reach_hides_no_system(world):
+    world.add("cephclusters", "one", "rook-ceph")
+    world.claim("data", csi(ROOK) | on("node-cp-1"))
+    assert waits(**ALL) == [f"{RULE}/system/rook/rook-ceph"]
+
+
+def test_answer_for_longhorns_volumes_is_one_for_the_system(world):
+    world.add("nodes.longhorn.io", "one", "longhorn-system")
+    assert waits(Declaration(LONGHORN, data=Data.DISPOSABLE), **ALL) == []
+    world.claim("cache", csi(LONGHORN) | FAST)
+    assert waits(Declaration(None, "fast", Data.DISPOSABLE), **ALL) == []
+
+
+@pytest.mark.parametrize("source", [csi("csi.hetzner.cloud"), csi(ROOK, clusterID="far")], ids=["cloud", "Ceph"])
+def test_external_volume_in_a_zone_with_one_node_holds_nothing(world, source):
+    world.add("cephclusters", "far", "far", spec={"external": {"enable": True}})
+    world.node("node-w-1", zone="a")
+    world.claim("data", source | on("a", "zone"))
+    assert waits() == waits(**ALL) == []
+
+
+def test_storage_step_does_not_take_an_external_volume_for_a_wiped_one(world):
+    world.claim("data", csi("ebs.csi.aws.com") | on("node-w-1"))
+    assert local_volumes(world.account(LOCAL_VOLUMES)) == []
+
+
+@pytest.mark.parametrize("affinity", [{}, on("node-w-1"), on("gone")], ids=["free", "pinned", "unmatched"])
+@pytest.mark.parametrize("driver", ["csi.example.org", "pxd.portworx.com"])
+def test_driver_that_can_be_either_is_offered_both_lines(world, driver, affinity):
+    world.claim("data", csi(driver) | FAST | affinity)
+    text = advice(**ALL)
+    assert printed(text, "check").check == "NAME"
+    assert waits(printed(text, "external"), **ALL) == []
+
+
+def test_hold_of_one_machine_offers_the_external_line_too(world):
+    world.claim("data", csi("csi.example.org") | on("node-w-1"))
+    assert waits(printed(advice(), "external")) == []
+
+
+@pytest.mark.parametrize("source", [LOCAL, csi(LINSTOR) | on("node-w-1"), csi("topolvm.io") | on("node-w-1")])
+def test_class_with_a_local_volume_is_not_offered_the_external_line(world, source):
+    world.claim("a", csi("csi.example.org") | FAST | on("node-w-1"))
+    world.claim("b", source | FAST)
+    assert "external" not in advice(**ALL)
