@@ -1,6 +1,7 @@
 """The note in `plan` output that lists the hooks a run would execute."""
 
 from collections.abc import Iterator
+from itertools import pairwise
 
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from workflows.live.insight import Insight, Level
@@ -10,10 +11,25 @@ def hook_insights(parameter: str) -> Iterator[Insight]:
     """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
     phases = []
     for phase in Phase:
-        if names := hooks_of(parameter, phase, parse_hooks(parameter)):
+        if names := _in_order(parameter, phase):
             phases.append(f"{phase} {', '.join(_with_pools(parameter, phase, name) for name in names)}")
     if phases:
         yield Insight(level=Level.INFO, what=f"hooks: {'; '.join(phases)}")
+
+
+def _in_order(parameter: str, phase: Phase) -> list[str]:
+    """Return the hooks of all pools in an order that is true for each, although pools can share hooks."""
+    pools = parse_hooks(parameter)
+    pairs: set[tuple[str, str]] = set()
+    for pool in pools:
+        pairs.update(pairwise(hooks_of(parameter, phase, [pool])))
+    ordered, left = [], list(hooks_of(parameter, phase, pools))
+    while left:
+        blocked = {later for earlier, later in pairs if earlier in left}
+        first = next((name for name in left if name not in blocked), left[0])
+        left.remove(first)
+        ordered.append(first)
+    return ordered
 
 
 def _with_pools(parameter: str, phase: Phase, name: str) -> str:

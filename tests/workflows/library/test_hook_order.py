@@ -1,5 +1,7 @@
 """The order of hooks and storage steps is the same in the template, `plan`, `simulate` and drills."""
 
+import json
+
 import pytest
 
 from examples.own_steps import with_own_steps
@@ -40,6 +42,12 @@ def test_run_parameter_and_plan_have_the_order_of_the_template(config):
     assert hooks_of(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
     (insight,) = hook_insights(listed)
     assert insight.what.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
+
+
+def test_plan_keeps_the_order_of_a_pool_that_shares_its_hooks():
+    pools = {"x": ["a"], "y": ["b"], "z": ["b", "a"]}
+    (insight,) = hook_insights(json.dumps({pool: {"afterMachine": names} for pool, names in pools.items()}))
+    assert insight.what == "hooks: afterMachine b (y, z), a (x, z)"
 
 
 def test_drill_calls_a_marked_hook_after_the_storage_step(config):
