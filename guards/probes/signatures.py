@@ -1,0 +1,15 @@
+"""Makes mypy verify the probes, which `prober` loads by name. No step imports this module."""
+
+from guards.probes import disruption_budgets, hosts, images, references, successors, talos_config, volumes
+from guards.probes.context import Evaluate
+
+PROBES: list[Evaluate] = [
+    disruption_budgets.disruption_budgets,
+    hosts.hosts,
+    images.images,
+    references.references,
+    successors.evident,
+    talos_config.talos_config,
+    volumes.last_copies,
+    volumes.local_volumes,
+]

@@ -1,0 +1,50 @@
+"""Makes mypy verify the parts of each storage system, which are loaded by name. No step imports this module."""
+
+from collections.abc import Callable, Iterable
+
+import guards.storage.cloudnativepg.copies
+import guards.storage.cloudnativepg.freed
+import guards.storage.cloudnativepg.profile
+import guards.storage.cloudnativepg.steps
+import guards.storage.linstor.copies
+import guards.storage.linstor.freed
+import guards.storage.linstor.profile
+import guards.storage.linstor.steps
+import guards.storage.longhorn.copies
+import guards.storage.longhorn.freed
+import guards.storage.longhorn.profile
+import guards.storage.longhorn.steps
+import guards.storage.rook.copies
+import guards.storage.rook.freed
+import guards.storage.rook.profile
+import guards.storage.rook.steps
+from guards.kube.api.client import Client
+from guards.shared.storage import Entry
+from guards.storage.copies import Copies, LastCopy, Wipe
+from guards.storage.profile import Profile
+from guards.storage.steps import System
+
+PROFILES: list[Callable[[Entry], Profile]] = [
+    guards.storage.cloudnativepg.profile.profile,
+    guards.storage.linstor.profile.profile,
+    guards.storage.longhorn.profile.profile,
+    guards.storage.rook.profile.profile,
+]
+COPIES: list[Callable[[Entry, Client], Copies]] = [
+    guards.storage.cloudnativepg.copies.copies,
+    guards.storage.linstor.copies.copies,
+    guards.storage.longhorn.copies.copies,
+    guards.storage.rook.copies.copies,
+]
+LOSSES: list[Callable[[Wipe, Entry, Client], Iterable[LastCopy]]] = [
+    guards.storage.cloudnativepg.freed.lost_by,
+    guards.storage.linstor.freed.lost_by,
+    guards.storage.longhorn.freed.lost_by,
+    guards.storage.rook.freed.lost_by,
+]
+SYSTEMS: list[System] = [
+    guards.storage.cloudnativepg.steps,
+    guards.storage.linstor.steps,
+    guards.storage.longhorn.steps,
+    guards.storage.rook.steps,
+]
