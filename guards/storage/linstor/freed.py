@@ -42,9 +42,17 @@ def _has_the_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
         if peer.active and peer.node.is_live and not copy.is_connected_to(peer):
             return False
     may_be_empty = _is_new(copy, wipe) and any(copy.node.pools[name].skips_first_sync for name in copy.pools)
+    if may_be_empty and copy.created_at is None:  # it may be the replacement of a replica whose only peer has failed
+        return not _has_failed_disk(volume, wipe)
     return not (may_be_empty and older_peers)  # without an older replica, the volume itself is new
 
 
+def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
+    """Return whether a replica that stays is dead. One that is only synchronising is not."""
+    staying = [disk for disk in volume.disks if disk.node.name not in wipe.leaving]
+    return any(not disk.node.is_live or "Diskless" in disk.disk_states for disk in staying)
+
+
 def _is_new(replica: Replica, wipe: Wipe) -> bool:
-    """The metrics have no timestamps. No replica is older then, and so each one that is UpToDate counts."""
+    """The metrics have no timestamps, so every replica may be new then."""
     return replica.created_at is None or replica.created_at >= wipe.departed_at

@@ -44,6 +44,18 @@ def test_new_thin_replica_counts_only_for_a_new_volume(linstor, client, kind, ex
     assert lost(WIPED, client, "a") == expected
 
 
+def test_thin_replica_of_unknown_age_does_not_count_beside_a_failed_one(linstor, client):
+    linstor.require_tls()
+    linstor.leave("a")
+    linstor.nodes["c"].pools["data"].kind = "LVM_THIN"
+    linstor.volumes["db"].replicas |= {"b": Replica(["Inconsistent"]), "c": Replica()}
+    assert lost(WIPED, client, "a") == []
+    linstor.volumes["db"].replicas["b"].states = ["Diskless"]
+    assert lost(WIPED, client, "a") == ["apps/db"]
+    linstor.fail("b")
+    assert lost(WIPED, client, "a") == ["apps/db"]
+
+
 def test_volume_without_drbd_needs_only_its_own_host(linstor, client):
     linstor.volume("here", "a", drbd=False)
     linstor.volume("there", "c", drbd=False)
