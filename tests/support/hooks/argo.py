@@ -10,6 +10,7 @@ from guards.core.verdict import Decision, Result
 from guards.kube.argo.nodes import position
 from guards.kube.argo.rounds import FULL
 from guards.shared.hooks import Phase
+from guards.simulator.wire import instant
 from guards.steps import Environment, run_step
 from tests.support.driver import retried
 from tests.support.rollouts.judge import Grant, available
@@ -206,7 +207,8 @@ class Hooked(Lab):
         if kind.name != "Workflow" or (record := self.find("Workflow", name)) is None:
             return super().get(kind, namespace, name)
         self._call()
-        return record.body | {"metadata": {"name": name, "namespace": namespace, "uid": record.uid}}
+        metadata = {"name": name, "namespace": namespace, "uid": record.uid}
+        return record.body | {"metadata": metadata | {"creationTimestamp": instant(record.created)}}
 
     def stop_run(self) -> None:
         if self.find("Workflow", self.last.name).body["status"]["phase"] == "Running":
