@@ -265,6 +265,11 @@ class Result:
         return cls(code, sentences.failure(causes, label), causes=causes, label=label)
 
     @property
+    def is_stop(self) -> bool:
+        """Whether a person has ended the run. The exit code does not tell."""
+        return bool(self.causes) and self.causes[0].rule == "stopped"
+
+    @property
     def findings(self) -> tuple[Finding, ...]:
         """The causes of a failure. An error that has only a message is one cause."""
         return self.causes or (() if self.exit is Exit.DONE else (Finding("", self.reason.removesuffix(".")),))

@@ -15,6 +15,7 @@ from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import nodes_of, oldest_first, read_steps
 from guards.kube.argo.queue import Queued, waiting_since
+from guards.kube.argo.stops import as_stop, deleted
 from guards.kube.argo.workflow import is_suspended, of_finished, of_message, without_slot
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import text
@@ -87,6 +88,8 @@ class Follower:
         try:
             workflow = self.cluster.get(WORKFLOW, self.namespace, self.name)
         except NotFound:
+            if self.workflow:  # otherwise it may have ended long ago, and expired
+                return deleted(self.namespace, self.name)
             return unknown(f"Workflow {self.namespace}/{self.name} is gone")
         except Unreachable as error:
             return self._could_not(error)
@@ -118,8 +121,13 @@ class Follower:
 def result_of(workflow: Object) -> Result | None:
     """Return the run's result from its `report` step, or None while it runs.
 
-    Without a report the outcome is unknown.
+    Without a report the outcome is unknown, unless a person has stopped the run.
     """
+    result = _reported_result(workflow)
+    return result and as_stop(workflow, result)
+
+
+def _reported_result(workflow: Object) -> Result | None:
     phase, message = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
     if phase not in _ENDED:
         return None

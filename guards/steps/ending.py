@@ -1,6 +1,8 @@
 """The steps that end a run: `conclude` and `report`."""
 
+from guards.core.gate.commands import repeated
 from guards.core.lease_state import LeaseState, figures
+from guards.core.undone import CONTINUE, FINISH, undone_steps, unused_preparations, with_undone
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
@@ -12,12 +14,15 @@ from guards.kube.capi.events import announce_end
 from guards.kube.errors import KubeError
 from guards.kube.fields import text
 from guards.kube.lease.lock import LeaseLock, Unreadable
+from guards.kube.permits import read_gate
 from guards.parameters import Parameters
 from guards.runner.notifier import tell_end
 from guards.runner.requests import record_announcement, record_ending
 from guards.runner.revocation import revoke_all
 from guards.runner.session import release
+from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL, Phase, encode_call, hooks_of
+from guards.shared.remedies import inspection, new_run, safe
 from guards.shared.storage import step_values
 from guards.steps.environment import Environment
 
@@ -35,7 +40,8 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     have_run = any(each.phase is Phase.AFTER_ROLLOUT for each in hook_runs(nodes, parameters.workflow_name))
     pools = pools_shown(nodes)
     names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not have_run else ()
-    outcome = "stopped" if text(workflow, "spec", "shutdown") else "failed" if result.exit else "succeeded"
+    is_stopped = result.is_stop or text(workflow, "spec", "shutdown")
+    outcome = "stopped" if is_stopped else "failed" if result.exit else "succeeded"
     values = {
         "cluster": parameters.cluster_name,
         "namespace": parameters.cluster_namespace,
@@ -53,6 +59,8 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     run need not wait.
     """
     result = result_of_run(environment.cluster, environment.clock, parameters)
+    if result.is_stop and result.exit is not Exit.REFUSED and parameters.enforce:  # no step had time to say it
+        result = _with_what_is_undone(environment, parameters, result)
     failed = [revoke_all(environment.cluster, environment.clock, parameters, result)] if parameters.enforce else []
     if result.exit is not Exit.USAGE:
         _recall(environment, parameters)
@@ -68,6 +76,24 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
         if result.exit not in (Exit.DONE, Exit.USAGE) and not not_sent:
             record_announcement(environment.cluster, environment.clock, parameters)
     return result.noting(*failed)
+
+
+def _with_what_is_undone(environment: Environment, parameters: Parameters, stop: Result) -> Result:
+    cluster, namespace = parameters.cluster_name, parameters.cluster_namespace
+    elsewhere = "" if parameters.workflow_namespace == "argo" else f"-n {parameters.workflow_namespace}"
+    try:
+        replacements = read_gate(environment.cluster, namespace, cluster).records.replacements
+    except KubeError as error:
+        explain = inspection("see what is undone", cli_hint("explain", cluster, namespace, elsewhere))
+        return with_undone(stop, [f"its open replacements could not be read: {error}"], [explain])
+    progress = (_kept(environment, parameters) or LeaseState()).progress
+    undone = undone_steps(parameters, replacements, list(progress.freed_hosts.values()) if progress else [])
+    undone += [f"{record.name} had a permit, and may have left" for record in replacements if not record.departed_at]
+    undone += unused_preparations(progress.preparations if progress else {})
+    remedies = [new_run(cli_hint("submit", cluster, namespace, repeated(parameters), elsewhere), text=CONTINUE)]
+    if replacements:
+        remedies.insert(0, safe(FINISH, cli_hint("stop", cluster, namespace, "--after-machine", elsewhere)))
+    return with_undone(stop, undone, remedies)
 
 
 def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None:

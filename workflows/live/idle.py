@@ -77,19 +77,25 @@ def failed_run(now: Situation) -> Iterator[Insight]:
     """Yield why the last run was refused or failed, while that still applies."""
     if (failure := last_failure(now)) is None:
         return
-    stopped = failure.exit == Exit.INTERRUPTED
+    stopped = failure.result.is_stop and "hook" not in failure.rules
     verb = "was stopped" if stopped else "was refused" if failure.result.label == Decision.REFUSED else "failed"
+    if failure.exit is Exit.INTERRUPTED and not stopped:
+        verb = "was interrupted"
+    is_harmless = stopped or failure.exit is Exit.INTERRUPTED
     causes = tuple(printable(each, 500) for each in failure.causes[:3])
     rule = "last-run" if unacknowledged(now) and not failure.needs_commit else next(iter(failure.rules), "last-run")
+    if stopped and len(failure.result.causes) == 1:  # `stopped_rollout` has the rest
+        yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
+        return
     yield Insight(
-        level=Level.WARNING if has_work_left(now.poll) and not stopped else Level.INFO,
+        level=Level.WARNING if has_work_left(now.poll) and not is_harmless else Level.INFO,
         rule=rule,
         what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
         impact=_consequence(now, failure),
         commands=(_look_into(now, failure),),
         headline=f"The last run {verb}{_gist(now.poll, failure)}",
         details=(f"Run {failure.run} {verb} at {failure.at:%Y-%m-%d %H:%M} UTC", *causes),
-        remedies=() if stopped else _after_a_failure(now, failure),
+        remedies=() if is_harmless else _after_a_failure(now, failure),
         avoid=(NOT_YET,) if failure.needs_commit else (),
     )
 

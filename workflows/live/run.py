@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
-from guards.core.verdict import Result
+from guards.core.request_record import Origin
+from guards.core.verdict import Decision, Result
 from guards.kube.argo import suspensions
 from guards.kube.argo.attempts import awaits_retry, has_failed_for_good
 from guards.kube.argo.history import replaced, updated
@@ -14,11 +15,12 @@ from guards.kube.argo.mutex import awaited_holder
 from guards.kube.argo.nodes import STEPS, Step, nodes_by_id, nodes_of, read_steps
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.rounds import PHASES, first_failed_hook
-from guards.kube.argo.workflow import is_suspended
+from guards.kube.argo.submissions import origin_of
+from guards.kube.argo.workflow import is_suspended, stops_after_machine
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
 from guards.runner.follower import REPORT, result_of
-from guards.shared.naming import SUBMITTED_BY
+from guards.shared.naming import BY_THE_BACKSTOP, SUBMITTED_BY
 from guards.shared.semaphore import QUEUE, QUEUES
 from guards.shared.stages import CONCLUDE
 from guards.shared.text import printable
@@ -99,6 +101,10 @@ class Run:
     """The step that has failed, and that Argo will not retry. The Workflow may still be running."""
     lost_step: Step | None = None
     """The step that has lost its pod, until Argo creates the next."""
+    origin: Origin = Origin.PERSON
+    stops_after_machine: bool = False
+    is_void: bool = False
+    """Whether it was stopped in the queue or superseded at once, as after a repeated event."""
 
     @property
     def live(self) -> bool:
@@ -158,6 +164,9 @@ def read_run(workflow: Object) -> Run:
         in_queue=in_queue,
         suspended_in_argo=result is None and is_suspended(workflow),
         shutdown=text(workflow, "spec", "shutdown"),
+        origin=origin_of(workflow, parameters.get("tcpGeneration", "")),
+        stops_after_machine=stops_after_machine(workflow),
+        is_void=_is_void(workflow, steps),
         cannot_start=bool(essential),
         approved=frozenset() if result else suspensions.approved(workflow),
         judged_at=_last_activity(steps),
@@ -166,6 +175,12 @@ def read_run(workflow: Object) -> Run:
         failed_step=next(filter(has_failed_for_good, steps), None),
         lost_step=next(filter(awaits_retry, steps), None),
     )
+
+
+def _is_void(workflow: Object, steps: list[Step]) -> bool:
+    if not steps:
+        return bool(text(workflow, "spec", "shutdown"))
+    return [step.decision for step in steps if step.phase == "Succeeded"] == [Decision.SUPERSEDED]
 
 
 def _current_step(steps: list[Step], suspension: suspensions.Suspension | None, in_queue: datetime | None) -> str:
@@ -210,7 +225,10 @@ def _creator(workflow: Object) -> str:
     The Argo Server's creator labels take precedence over the CLI's annotation, because a run resubmitted in Argo keeps
     the original annotation.
     """
-    named = (*(label(workflow, key) for key in CREATOR), annotation(workflow, SUBMITTED_BY))
+    submitter = annotation(workflow, SUBMITTED_BY)
+    if submitter == BY_THE_BACKSTOP and origin_of(workflow, "") is not Origin.BACKSTOP:
+        submitter = ""  # a person has resubmitted the backstop's run
+    named = (*(label(workflow, key) for key in CREATOR), submitter)
     return printable(next(filter(None, named), ""), 63)
 
 

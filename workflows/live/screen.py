@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.request_record import Origin
 from guards.core.wording import few
 from guards.shared.durations import format_duration
 from guards.shared.suspension import WAIT
@@ -75,6 +76,8 @@ def _run(run: RunStatus, now: datetime) -> str:
 
 def activity(run: RunStatus) -> str:
     """Return a label for the run's current activity: its suspension, its step or its phase."""
+    if run.is_stopping and run.suspended_for is not SuspendedFor.MANUAL:
+        return "stopping"
     suspended = {SuspendedFor.MANUAL: "suspended in Argo", SuspendedFor.CHECK: "suspended for a check"}
     if run.step == WAIT:
         suspended[SuspendedFor.WINDOW] = "suspended for a window"
@@ -82,7 +85,9 @@ def activity(run: RunStatus) -> str:
 
 
 def starter(run: RunStatus) -> str:
-    return "a change" if run.by_change else run.creator or "hand"
+    if run.origin is Origin.BACKSTOP:
+        return "the backstop"
+    return "a change" if run.origin is Origin.TRIGGER else run.creator or "hand"
 
 
 def about(time: timedelta) -> str:
@@ -120,7 +125,7 @@ def _machines(status: Status, width: int, wide: bool) -> Iterator[Styled]:
 def _machine(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
     lasted = about(now - machine.since) if machine.since else ""
     usual = about(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
-    state = ", ".join(filter(None, (machine.phase, machine.delay)))
+    state = ", ".join(filter(None, (machine.state or machine.phase, machine.delay)))
     more = (machine.version, machine.pool) if wide else ("", "")
     return machine.name, state, lasted, usual, *more, printable(machine.waits_for, 1_000)
 

@@ -12,7 +12,7 @@ from guards.kube.errors import Forbidden, Malformed
 from guards.kube.fields import created, instant, text
 from guards.kube.ports import Object
 from workflows.live.run import Run, read_run
-from workflows.live.situation import Reader, Situation, labels_of
+from workflows.live.situation import Reader, Situation, labels_of, latest
 from workflows.status.runs import remembered
 
 
@@ -51,7 +51,7 @@ def remains(reader: Reader, name: str = "") -> Remains:
     if run is None:
         what = f"no run {name} found" if name else "no finished run found"
         whose = f"for {reader.parameters.cluster_name}; Argo deletes runs after a week"
-        raise NothingLeft(f"{what} {whose}. {remembered(now.ledger, name)}Next: capi-rollout runs")
+        raise NothingLeft(f"{what} {whose}. {remembered(now.ledger, name, now.record)}Next: capi-rollout runs")
     if run.live:
         raise NothingLeft(f"run {run.name} has not finished. Next: capi-rollout watch")
     events, unread = _events(reader)
@@ -60,7 +60,7 @@ def remains(reader: Reader, name: str = "") -> Remains:
 
 def _wanted(runs: list[Run], name: str) -> Run | None:
     found = [run for run in runs if (run.name == name if name else not run.live)]
-    return max(found, key=lambda run: run.created_at, default=None)
+    return latest(found)
 
 
 def _events(reader: Reader) -> tuple[tuple[Warned, ...], tuple[str, ...]]:

@@ -59,7 +59,8 @@ def mark(report: Report) -> str:
 
 
 def outcome(report: Report) -> str:
-    return f"exit code {report.run.exit} after {about(report.ended_at - report.began_at)}"
+    stopped = "stopped with " if report.run.is_stopped else ""
+    return f"{stopped}exit code {report.run.exit} after {about(report.ended_at - report.began_at)}"
 
 
 def verdict(report: Report) -> str:

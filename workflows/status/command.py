@@ -52,6 +52,7 @@ examples:
 STOP_EXAMPLES = """\b
 examples:
   capi-rollout stop --cluster lab
+  capi-rollout stop --after-machine      with its reboot, hooks and checks
 """
 EXPLAIN_EXAMPLES = """\b
 examples:
@@ -184,7 +185,11 @@ def runs(
     with which.connected() as client:
         found = runs_of(client, where.namespace, where.parameters)
         now = client.now() + client.server_ahead()
-        last = "" if found else remembered(reader(client, where).lease()[0])
+        last = ""
+        if not found:
+            source = reader(client, where)
+            ledger, watcher = source.lease()
+            last = remembered(ledger, record=source.ended_record(ledger, watcher))
     nothing = ["no runs found; Argo deletes them after a week", *wrapped(last, columns())]
     table = "\n".join(rows(found, now, columns()) if found else nothing)
     documents = [run.model_dump(mode="json", by_alias=True) for run in found]
@@ -193,22 +198,30 @@ def runs(
 
 @reported
 @parameter_flags(without=OF_A_RUN)
-def stop(which: Which) -> None:
-    """Stop a cluster's active run, or else the next queued one.
+def stop(
+    which: Which,
+    after_machine: Annotated[
+        bool,
+        typer.Option("--after-machine", help="Finish the current machine, and take no other. Also works after a stop."),
+    ] = False,
+) -> None:
+    """Stop a cluster's rollout: end its active run at once, and the automatic runs that are queued.
 
-    In enforce mode the rollout stops after the current machine. In watch mode Cluster API keeps replacing machines.
+    In enforce mode the rollout stays held until you submit a run or change the control plane. In watch mode Cluster API
+    keeps replacing machines.
     """
-    from workflows.status.runs import after_stop, stop
+    from workflows.status.after_machine import needs_a_run, stop_after_machine
+    from workflows.status.stop import no_active_run, stop_now
 
     where = which.target()
     with which.connected() as client:
         now = reader(client, where).poll()
-        if now.live is None:
-            nothing = f"{where.parameters.cluster_name} has no active run. Next: capi-rollout runs"
-            raise Problem(Exit.REFUSED, nothing)
-        typer.echo(f"{now.live.name} {stop(client, where.namespace, now.live)}")
-    for line in after_stop(now):
+        finishes = after_machine and needs_a_run(now)
+        lines = stop_after_machine(client, now) if finishes else stop_now(client, now)
+    for line in lines:
         typer.echo(as_typed(line))
+    if now.live is None and not finishes:
+        raise no_active_run(now)
 
 
 def _braked(what: str) -> None:
@@ -237,8 +250,10 @@ def followed(  # noqa: PLR0913 - the options of two commands
 
     Return the run's result, and the lines that describe its failure. There are none if the run has not failed.
     """
+    from guards.core.undone import with_undone
     from workflows.live.hook_log import hook_log
     from workflows.live.next_run import about_runs
+    from workflows.live.stopped import left_undone, ways_on
     from workflows.status.ending import ending
     from workflows.status.follow import follow
     from workflows.status.show import as_json, shown
@@ -253,6 +268,8 @@ def followed(  # noqa: PLR0913 - the options of two commands
 
     with nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE) as show:
         end = follow(reader, show, timeout, polled, lambda: say(NO_ACTIVE_RUN))
+    if end.is_stop and last is not None:
+        return end, ending(with_undone(end, left_undone(last), ways_on(last)), None, about_runs("explain", last))
     if end.exit is Exit.DONE or last is None or last.run is None or end is not last.run.result:
         return end, []
     return end, ending(end, hook_log(client, last.namespace, last.run), about_runs("explain", last))

@@ -5,6 +5,8 @@ from datetime import timedelta
 
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.argo.stops import deleted
 from guards.kube.errors import NotFound
 from guards.runner.follower import unknown
 from guards.shared.durations import format_duration
@@ -37,7 +39,7 @@ def follow(
         try:
             now = reader.poll()
         except NotFound as error:
-            return unknown(str(error))
+            return deleted(reader.namespace, reader.name) if _is_deleted(reader) else unknown(str(error))
         show(document(now))
         if act:
             act(now)
@@ -53,6 +55,16 @@ def follow(
                 Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout or left)}; the run continues"
             )
         reader.poller.wait(left)
+
+
+def _is_deleted(reader: Reader) -> bool:
+    """Return whether it is the followed Workflow that is missing, and not the Cluster."""
+    try:
+        if reader.name:
+            reader.cluster.get(WORKFLOW, reader.namespace, reader.name)
+    except NotFound:
+        return True
+    return False
 
 
 def changes(before: Status | None, now: Status) -> Iterator[str]:
@@ -87,9 +99,9 @@ def _states(status: Status) -> Iterator[tuple[str, str]]:
     if status.run:
         run = status.run
         step = activity(run) if run.suspended_for else run.step
-        yield run.name, " ".join(filter(None, (run.phase, step, run.sentence)))
+        yield run.name, " ".join(filter(None, ("Stopped" if run.is_stopped else run.phase, step, run.sentence)))
     for machine in status.machines:
-        yield machine.name, f"{machine.phase}: {machine.waits_for}".removesuffix(": ")
+        yield machine.name, f"{machine.state or machine.phase}: {machine.waits_for}".removesuffix(": ")
     for each in status.gate.pending if status.gate else ():
         yield f"{each.kind} {each.pool}", str(each.state)
     yield from _replacements(status).items()

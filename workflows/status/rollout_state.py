@@ -24,9 +24,11 @@ from guards.shared.rules import traits
 from guards.shared.text import clauses, printable
 from workflows.live.document import estimate
 from workflows.live.gate import exempt_deployments
+from workflows.live.hosts import state_of
 from workflows.live.insight import Insight
 from workflows.live.progress import AT_REST, Phase, phase
 from workflows.live.replacements import describe, replacements_of
+from workflows.live.run import Run
 from workflows.live.screen import about
 from workflows.live.situation import Situation
 
@@ -37,15 +39,11 @@ MOST_CAUSES = 5
 def activity(now: Situation, notices: Sequence[Insight]) -> str:
     """Return one sentence on what the rollout is doing while nothing is wrong."""
     run = now.live
-    if run and run.in_queue:
-        return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
-    if run and run.phase == "Pending" and run.behind:
-        return f"Run {run.name} waits for Workflow {printable(run.behind, 320)}, which holds the cluster's mutex"
-    if run and run.phase == "Pending":
-        return f"Run {run.name} has not started yet"
+    if run and (state := _why_not_supervising(run)):
+        return state
     if moving := _in_transition(now.poll):
         watched = max(moving, key=lambda machine: bool(run) and machine.scope == now.ledger.progress_step)
-        return f"The rollout is in progress: {watched.name} is {phase(watched)}"
+        return f"The rollout is in progress: {watched.name} is {state_of(now, watched)}"
     if wait := next(_waits(now), None):
         return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
     if any(each.rule == "back-off" for each in notices):
@@ -59,6 +57,18 @@ def activity(now: Situation, notices: Sequence[Insight]) -> str:
     total = sum(pool.replicas for pool in now.poll.pools)
     exempt = ", not counting exempt pools" if exempt_deployments(now.poll.parameters) else ""
     return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
+
+
+def _why_not_supervising(run: Run) -> str:
+    if run.shutdown:
+        return f"Run {run.name} was stopped, and is ending"
+    if run.in_queue:
+        return f"Run {run.name} is queued: maxConcurrentClusters other clusters are rolling out"
+    if run.phase == "Pending" and run.behind:
+        return f"Run {run.name} waits for Workflow {printable(run.behind, 320)}, which holds the cluster's mutex"
+    if run.phase == "Pending":
+        return f"Run {run.name} has not started yet"
+    return ""
 
 
 def _waits(now: Situation) -> Iterator[Wait]:
@@ -92,7 +102,7 @@ def machine_lines(now: Situation) -> Iterator[str]:
     """Yield the state of the machines in transition. Machines with the same message share their lines."""
     groups: dict[tuple[str, str], list[str]] = {}
     for machine in _in_transition(now.poll):
-        groups.setdefault((str(phase(machine)), waits_for(machine)), []).append(machine.name)
+        groups.setdefault((state_of(now, machine), waits_for(machine)), []).append(machine.name)
     for (state, why), machines in list(groups.items())[:MOST_CAUSES]:
         first, *more = clauses(why)[:MOST_CAUSES] or [""]
         yield f"{few(machines)} {'is' if len(machines) == 1 else 'are'} {state}: {first}".removesuffix(": ")

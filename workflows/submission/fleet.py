@@ -38,6 +38,11 @@ class Turn:
     def cluster(self) -> str:
         return f"{self.target.parameters.cluster_namespace}/{self.target.parameters.cluster_name}"
 
+    @property
+    def label(self) -> str:
+        """The state in words. In JSON, a stop is `failed`."""
+        return "stopped" if self.result and self.result.is_stop else self.state
+
     def document(self) -> dict[str, object]:
         return {
             "cluster": self.target.parameters.cluster_name,
@@ -80,12 +85,12 @@ def outcome(turns: Sequence[Turn]) -> Result:
         return Result(Exit.DONE, f"{done} of {done} clusters")
     last = turns[done]
     assert last.result is not None
-    counts = f"{done} done, {len(turns) - done - 1} not started, {last.cluster} {last.state}"
+    counts = f"{done} done, {len(turns) - done - 1} not started, {last.cluster} {last.label}"
     return Result(last.result.exit, f"{counts}: {last.result.sentence}", commands=last.result.commands)
 
 
 def lines(turns: Sequence[Turn], width: int) -> list[str]:
-    rows = [(turn.cluster, turn.state, turn.run, *(_end(turn.result) if turn.result else ("", ""))) for turn in turns]
+    rows = [(turn.cluster, turn.label, turn.run, *(_end(turn.result) if turn.result else ("", ""))) for turn in turns]
     return [line for row in table([("CLUSTER", "STATE", "RUN", "EXIT", ""), *rows], width) for line in row]
 
 

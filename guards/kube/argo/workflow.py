@@ -12,6 +12,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.event_output import end_of, output
 from guards.kube.argo.nodes import FAILED, STEPS, Step, nodes_by_id, nodes_of, oldest_first, queue_nodes, read_steps
 from guards.kube.argo.rounds import hook_runs, template_of
+from guards.kube.argo.stops import as_stop
 from guards.kube.argo.unstarted import is_failed_hook, with_causes
 from guards.kube.errors import KubeError, Malformed, NotFound
 from guards.kube.fields import annotation, flag, seconds, text
@@ -56,6 +57,7 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
     if not parameters.workflow_name or not parameters.workflow_namespace or not parameters.workflow_uid:
         return Result(Exit.USAGE, "report needs --workflow-name, --workflow-namespace and --workflow-uid")
     until = clock.now() + SETTLE
+    workflow: Object = {}
     while True:
         try:
             workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
@@ -70,7 +72,7 @@ def result_of_run(cluster: ManagementCluster, clock: Clock, parameters: Paramete
             return result
         if clock.now() >= until:
             get = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
-            return _failed(Exit.BUG, unknown, inspection("check the Workflow", get))
+            return as_stop(workflow, _failed(Exit.BUG, unknown, inspection("check the Workflow", get)))
         clock.wait(2)
 
 
@@ -84,7 +86,7 @@ def judge(workflow: Object, parameters: Parameters) -> Result | None:
     result = without_slot(workflow) or _failed_trials(workflow) or _of_steps(workflow, parameters)
     if result is None or result.exit is Exit.DONE:
         result = _added_step_failure(workflow) or result
-    return result and with_after_rollout(workflow, result)
+    return result and with_after_rollout(workflow, as_stop(workflow, result))
 
 
 def _failed_trials(workflow: Object) -> Result | None:
@@ -95,7 +97,7 @@ def _failed_trials(workflow: Object) -> Result | None:
         return None
     pods = oldest_first(n for n in nodes if (text(n, "templateName"), text(n, "type")) == (VERDICT, "Pod"))
     if text(workflow, "spec", "shutdown"):
-        return _failed(Exit.INTERRUPTED, "the run was stopped before its first permit", _ANOTHER_RUN)
+        return _stopped("the run was stopped before its first permit", _ANOTHER_RUN)
     message = text(pods[-1] if pods else failed[0], "message")
     return of_message(message, pods[-1] if pods else None) or Result(
         Exit.BUG, f"the trials ended without a verdict: {message or 'no message'}"
@@ -128,6 +130,10 @@ def _read_logs(workflow: Object) -> Remedy:
 
 def _failed(code: Exit, cause: str, remedy: Remedy) -> Result:
     return Result.failed(code, Finding("", cause, remedies=(remedy,)))
+
+
+def _stopped(cause: str, remedy: Remedy) -> Result:
+    return Result.failed(Exit.INTERRUPTED, Finding("stopped", cause, remedies=(remedy,)))
 
 
 def _added_step_failure(workflow: Object) -> Result | None:
@@ -168,7 +174,7 @@ def without_slot(workflow: Object) -> Result | None:
         return None
     if text(workflow, "spec", "shutdown"):
         stopped = "the run was stopped in the queue, so the rollout stays held"
-        return _failed(Exit.INTERRUPTED, stopped, _ANOTHER_RUN)
+        return _stopped(stopped, _ANOTHER_RUN)
     why = text(node, "message")
     return _failed(Exit.CONTRACT, f"Argo gave the run no slot: {why}", CHECK_INSTALLATION)
 
@@ -209,7 +215,7 @@ def of_finished(steps: list[Step]) -> Result | None:
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     stopped = "the run was stopped while it was suspended, so the rollout stays held"
     again = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters))
-    return _failed(Exit.INTERRUPTED, stopped, rerun(again))
+    return _stopped(stopped, rerun(again))
 
 
 def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:

@@ -7,6 +7,7 @@ from guards.core.gate.machines.removals import removals
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.undone import CONTINUE, unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import few
 from guards.shared.remedies import new_run
@@ -24,5 +25,6 @@ def stop_reached(poll: Poll) -> Finding | None:
     unfinished = [pool.name for pool in poll.pools if removals(poll, pool)]
     if not unfinished:
         return None
-    text = f"the run was stopped between two machines, so the rollout of {few(unfinished)} stays held"
-    return Finding("stopped", text, remedies=(new_run(commands.submit(poll), text="continue the rollout"),))
+    gist = f"the run was stopped between two machines, so the rollout of {few(unfinished)} stays held"
+    text = "; ".join((gist, *unused_preparations(poll.memory.preparations)))
+    return Finding("stopped", text, remedies=(new_run(commands.submit(poll), text=CONTINUE),), gist=gist)

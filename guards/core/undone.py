@@ -1,0 +1,51 @@
+"""Say what a stop has left undone. It needs no poll, so that the `report` step can say it too."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from guards.core.freed import FreedHost, HostStage
+from guards.core.replacements import Replacement
+from guards.core.rounds import Preparation
+from guards.core.verdict import Result
+from guards.parameters import Parameters
+from guards.shared.hooks import Phase, hooks_of
+from guards.shared.remedies import Remedy
+from guards.shared.storage import step_values
+
+FINISH, CONTINUE = "finish the current machine only", "continue the rollout"
+"""The texts of the two remedies after a stop."""
+
+
+def undone_steps(parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]) -> list[str]:
+    """Return what the replacements that have begun still need."""
+    storage_steps = step_values(parameters.storage, {})
+    steps = []
+    for record in replacements:
+        if record.departed_at is None:
+            continue
+        steps.append(f"{record} is unfinished, and waits for {record.waiting_for}")
+        for host in hosts:
+            is_freed = host.machine in (record.departed, record.name)
+            if is_freed and host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
+                steps.append(f"{host} still needs a reboot, unless it has a BMC")
+        for departure in record.pending:
+            for hook in hooks_of(parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
+                kind = "storage step" if hook in storage_steps else f"{Phase.AFTER_MACHINE} hook"
+                steps.append(f"the {kind} {hook} has yet to succeed for {departure.machine}")
+    return steps
+
+
+def unused_preparations(preparations: Mapping[str, Preparation]) -> list[str]:
+    """Describe the before hooks of the machines that have not left."""
+    return [
+        f"the hooks {preparation.hooks} were called for {machine}, and nothing undoes their work while it stays"
+        for machine, preparation in preparations.items()
+    ]
+
+
+def with_undone(stop: Result, undone: Sequence[str], remedies: Iterable[Remedy]) -> Result:
+    """Return a stop's result with what is undone, and with these remedies in place of its own."""
+    cause, *others = stop.findings
+    gist = cause.brief.text
+    cause = replace(cause, text="; ".join((gist, *undone)), gist=gist, remedies=tuple(remedies))
+    return replace(Result.failed(stop.exit, cause, *others), commands=stop.commands)

@@ -1,0 +1,29 @@
+"""Call a stop a stop. Argo itself reports only a failed step, or none at all."""
+
+from dataclasses import replace
+
+from guards.core.verdict import Finding, Result
+from guards.exits import Exit
+from guards.kube.argo.nodes import read_steps
+from guards.kube.fields import text
+from guards.kube.ports import Object
+
+
+def as_stop(workflow: Object, result: Result) -> Result:
+    """Return the result in the words of a stop, if that is what has ended the run. The exit code stays."""
+    if result.is_stop:  # preflight labels it as a refusal
+        return replace(result, sentence=result.sentence.removeprefix(f"{result.label}: "), label="")
+    shutdown = text(workflow, "spec", "shutdown")
+    if not shutdown or result.exit not in (Exit.BUG, Exit.INTERRUPTED):
+        return result
+    if any(f"(exit code {Exit.BUG:d})" in step.message for step in read_steps(workflow)):
+        return result  # the step had crashed by itself
+    how = " with Terminate, without its report" if shutdown == "Terminate" else ""
+    failures = [cause for cause in result.causes if cause.rule]
+    stop = Result.failed(result.exit, Finding("stopped", f"the run was stopped{how}"), *failures)
+    return replace(stop, commands=result.commands)
+
+
+def deleted(namespace: str, name: str) -> Result:
+    """Return the result of a run whose Workflow has disappeared before its end."""
+    return Result.failed(Exit.BUG, Finding("stopped", f"the run was stopped: Workflow {namespace}/{name} is gone"))

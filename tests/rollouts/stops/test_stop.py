@@ -1,0 +1,154 @@
+"""A stop is recorded, ends the queued automatic runs, and is called a stop by every command."""
+
+import json
+
+import pytest
+
+from guards.core.replacements import Cause, Departure, Replacement
+from guards.core.request_record import Ending
+from guards.core.rollout.messages.notifications import last_message
+from guards.core.undone import undone_steps
+from guards.kube.access import LEASE
+from guards.kube.errors import Forbidden
+from guards.shared.naming import BY_THE_BACKSTOP
+from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from tests.rollouts.stops.scenes import AFTER_MACHINE, WithHooks, in_the_first_machine
+from tests.support.gate.builders import NOON
+from tests.support.hooks.argo import AFTER
+from tests.support.status.world import node, parameters
+
+pytestmark = pytest.mark.thorough
+SUPERSEDED = ("Succeeded", node("preflight", "Succeeded", decision="superseded"), node("report", "Succeeded"))
+
+
+def end_with(lab: WithHooks, message: str, shutdown: str = "") -> None:
+    """Fail the running nodes. Argo gives them no exit code after a shutdown, or if their pod is gone."""
+    run = lab.last
+    run.stopped = True
+    lab.find("Workflow", run.name).body["spec"]["shutdown"] = shutdown
+    for step in run.nodes.values():
+        if step["phase"] == "Running":
+            step |= {"phase": "Failed" if shutdown else "Error", "message": message}
+    if shutdown != "Terminate":
+        run.path = f"{run.name}.onExit"
+        run.report = run.step("report")
+    run.publish("Failed")
+
+
+def shut_down(lab: WithHooks, strategy: str) -> None:
+    if strategy == "Delete":
+        lab.last.stopped = True
+        lab.drop_workflow(lab.last.name)
+    else:
+        end_with(lab, f"workflow shutdown with strategy:  {strategy}", strategy)
+
+
+@pytest.mark.parametrize("command", ["stop", AFTER_MACHINE])
+def test_record_comes_first_then_the_automatic_runs_then_the_active_one(command):
+    lab = in_the_first_machine()
+    lab.add_run("triggered", tcpGeneration="1")
+    lab.add_run("continued", by=BY_THE_BACKSTOP)
+    lab.add_run("manual", by="alice", tcpGeneration="1")
+    client, written = lab.client, []
+    update = client.update
+    client.update = lambda *request: written.append(request[2]["metadata"]["name"]) or update(*request)
+    text = lab.cli(command, client).text
+    assert (written[0], set(written[1:-1]), written[-1]) == (
+        "capi-rollout-homelab",
+        {"triggered", "continued"},
+        "run-1",
+    )
+    assert [lab.shutdown_of(name) for name in ("triggered", "continued", "manual")] == ["Terminate", "Terminate", None]
+    assert "argo terminate -n argo manual" in text
+    assert lab.request_record.ending is Ending.STOPPED
+    rows = {line.split()[0]: line for line in lab.cli("runs").stdout.splitlines()}
+    for name, starter in {"triggered": "a change", "continued": "the backstop", "manual": "alice"}.items():
+        assert starter in rows[name]
+
+
+def test_run_is_stopped_even_if_the_lease_may_not_be_written():
+    lab = in_the_first_machine()
+    client = lab.client
+    update = client.update
+
+    def all_but_the_lease(kind, *rest):
+        if kind == LEASE:
+            raise Forbidden("leases is forbidden")
+        return update(kind, *rest)
+
+    client.update = all_but_the_lease
+    output = lab.cli("stop", client)
+    assert (output.exit, lab.shutdown_of("run-1"), "leases is forbidden" in output.text) == (0, "Stop", True)
+
+
+def test_lost_pod_is_no_stop_until_a_person_says_so():
+    lab = in_the_first_machine()
+    end_with(lab, "pod deleted")
+    assert [verb for verb in ("status", "explain", "runs", "report") if "stopped" in lab.cli(verb).text] == []
+    lab.commit("cp")
+    assert lab.cli("stop").exit == 3
+    assert (lab.request_record.ending, lab.request_record.generation) == (Ending.STOPPED, lab.control_plane.generation)
+
+
+@pytest.mark.parametrize("strategy", ["Stop", "Terminate", "Delete"])
+def test_every_command_calls_it_a_stop(strategy):
+    lab = in_the_first_machine()
+    shut_down(lab, strategy)
+    for verb in ("status", "explain", "runs", "report"):
+        text = lab.cli(verb).text
+        assert ("was stopped" in text, "failed" in text.lower()) == (True, False), text
+    if strategy != "Delete":
+        assert json.loads(lab.cli("runs -o json").stdout)[0]["exit"] == 1
+        lab.drop_workflow("run-1")
+    lab.add_run("repeated", *SUPERSEDED, tcpGeneration="1")
+    text = lab.cli("explain").text
+    assert text.startswith("The rollout was stopped")
+    assert all(part in text for part in ("hook purge", "--after-machine", "capi-rollout submit"))
+
+
+@pytest.mark.parametrize("strategy", ["Stop", "Terminate", "Delete"])
+def test_watch_ends_with_what_is_undone(strategy):
+    lab = in_the_first_machine()
+    client, pending = lab.client, [strategy]
+
+    def wait(seconds):
+        if pending:
+            shut_down(lab, pending.pop())
+        lab.advance(seconds)
+        return frozenset()
+
+    client.wait = wait
+    output = lab.cli("watch", client)
+    assert output.exit == 1
+    assert all(part in output.text for part in ("exit 1: the run was stopped", "hook purge", "--after-machine"))
+
+
+def test_notification_and_event_say_what_is_undone():
+    lab = in_the_first_machine()
+    shut_down(lab, "Stop")
+    message = lab.urgent[-1]
+    (note,) = (event.body["note"] for event in lab.all("Event") if event.body["reason"] == "RolloutEnded")
+    for text in (message.text, note, lab.last.report.sentence):
+        assert all(part in text for part in ("[stopped]", "hook purge", "--after-machine")), text
+    last = last_message(lab.last.parameters, lab.last.report, lab.now())
+    assert (last.event, last.title) == ("failed", "default/homelab: the run was stopped")
+
+
+@pytest.mark.parametrize("has_expired", [True, False])
+def test_superseded_run_hides_no_failure(has_expired):
+    lab = WithHooks("w")
+    lab.fail(AFTER)
+    lab.run().refused("hook")
+    if has_expired:
+        lab.drop_workflow("run-1")
+    lab.add_run("repeated", *SUPERSEDED, tcpGeneration="1")
+    assert lab.cli("explain").text.startswith("The last run failed")
+
+
+def test_storage_step_is_told_from_a_hook():
+    rook = Entry(StorageKind.ROOK, Disks.WIPED)
+    settings = {"storage": encode_storage([rook]), "hooks": json.dumps({"": {AFTER: [rook.name]}})}
+    record = Replacement(
+        name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at=NOON, departed_at=NOON, pending=(Departure("w-1"),)
+    )
+    assert "storage step storage-rook" in undone_steps(parameters(enforce="true", **settings), [record], [])[-1]

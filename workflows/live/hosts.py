@@ -1,0 +1,21 @@
+"""The freed hosts that the last run has recorded, compared with the Machines of now."""
+
+from guards.core.freed import FreedHost
+from guards.core.hosts.tracking import reads_servers
+from guards.core.model import Machine
+from workflows.live.progress import Phase, phase
+from workflows.live.situation import Situation
+
+
+def freed_hosts(now: Situation) -> list[FreedHost]:
+    """Return the recorded hosts that no other Machine has taken since."""
+    owners = {machine.server: machine.name for machine in now.poll.snapshot.machines}
+    hosts = now.ledger.progress.freed_hosts.values() if now.ledger.progress else ()
+    return [host for host in hosts if owners.get(host.server, host.machine) == host.machine]
+
+
+def state_of(now: Situation, machine: Machine) -> str:
+    """Return the machine's phase in words. Nothing is being installed while a freed host awaits its reboot."""
+    if phase(machine) is Phase.INSTALLING and not machine.has_host and reads_servers(now.poll) and freed_hosts(now):
+        return "waiting for a host"
+    return phase(machine).value

@@ -1,0 +1,121 @@
+"""What `stop` does: record the stop, end the runs, and say what is left."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from guards.core.gate.machines.accounting import outstanding
+from guards.core.gate.plan import plan
+from guards.core.request_record import RequestRecord, with_generation, with_stop
+from guards.core.rollout.rules.outlook import has_work_left
+from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.undone import FINISH
+from guards.exits import Exit
+from guards.kube.access import WORKFLOW
+from guards.kube.errors import KubeError, NotFound
+from guards.kube.lease.lock import Unreadable
+from guards.kube.lease.requests import change_record
+from guards.kube.ports import ManagementCluster, Object
+from guards.shared.text import printable
+from workflows.live.edit import edit
+from workflows.live.gate import active_overrides, is_gated
+from workflows.live.insight import ours
+from workflows.live.next_run import about_runs, submit_command
+from workflows.live.run import Run
+from workflows.live.situation import Situation
+from workflows.live.stopped import can_finish, left_undone, to_finish
+from workflows.terminal.problem import Problem
+
+
+def stop_now(cluster: ManagementCluster, now: Situation) -> list[str]:
+    """Stop at once. All of it is done before a line is printed, so that a closed pipe cannot leave it half done."""
+    if now.live is None and not has_work_left(now.poll):
+        return []
+    lines = [*record_stop(cluster, now)]
+    lines += end_queued(cluster, now, [run for run in now.queued if run not in now.queued_by_people])
+    if now.live:
+        lines.append(f"{now.live.name} {stop(cluster, now.namespace, now.live)}")
+    if undone := left_undone(now):
+        lines += ["Left undone:", *(f"  - {printable(step, 500)}" for step in undone)]
+    if can_finish(now) and not now.queued_by_people:
+        lines += [f"To {FINISH}:", f"  {about_runs('stop', now, '--after-machine')}"]
+    return [*lines, *after_stop(now)]
+
+
+def no_active_run(now: Situation) -> Problem:
+    return Problem(Exit.REFUSED, f"{now.poll.snapshot.cluster.name} has no active run. Next: capi-rollout runs")
+
+
+def record_stop(cluster: ManagementCluster, now: Situation) -> Iterator[str]:
+    """Record the stop in the Lease. If that fails, the runs must still be stopped."""
+    snapshot = now.poll.snapshot
+
+    def stopped(record: RequestRecord) -> RequestRecord:
+        return with_generation(with_stop(record, snapshot.server_time), snapshot)
+
+    try:
+        change_record(cluster, now.poll.parameters, stopped)
+    except (KubeError, Unreadable) as error:
+        yield f"The stop could not be recorded in the Lease: {error}"
+        unless = "Unless the run records it as it ends, a" if now.live else "A"
+        yield f"{unless} repeated event or the backstop may continue the rollout."
+        yield "To rule that out, repeat this command as a user who may update that Lease."
+    else:
+        if now.live is None:
+            yield "The stop is recorded, so that neither a repeated event nor the backstop starts a run."
+
+
+def end_queued(cluster: ManagementCluster, now: Situation, runs: list[Run]) -> Iterator[str]:
+    """End these runs. That must precede the end of the active run, which would hand them the mutex."""
+    for run in runs:
+        with suppress(NotFound):
+            yield f"{run.name} {stop(cluster, now.namespace, run)}"
+
+
+def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
+    """Stop the run as `argo stop` does, and return a description of how it ends.
+
+    A run that waits for the cluster's mutex is terminated instead, because Argo would stop it only after it got the
+    mutex. So is a run whose step pod (not a hook pod) cannot start: its report pod would not start either, and it would
+    hold the mutex for days.
+
+    Also remove `spec.suspend`, which would make Argo ignore the shutdown. This does not resume any Suspend node.
+    """
+    terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
+    shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
+    if run.in_queue:
+        shutdown["activeDeadlineSeconds"] = 1  # a shutdown alone does not end the wait for a semaphore
+
+    def stopped(workflow: Object) -> Object:
+        spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
+        return workflow | {"spec": spec | shutdown}
+
+    edit(cluster, WORKFLOW, namespace, run.name, stopped)
+    if run.phase == "Pending" or run.in_queue:
+        return "was removed from the queue"
+    if run.cannot_start:
+        return "was terminated without a report: its pod could not start"
+    if terminate:
+        return "was terminated earlier, and ends without a report"
+    return "is stopping: it reports its result, then releases the lock and the Lease"
+
+
+def after_stop(now: Situation) -> Iterator[str]:
+    """Say what happens to the rollout next, with the commands to pause or continue it."""
+    snapshot = now.poll.snapshot
+    for run in now.queued_by_people:
+        yield f"{run.name}, which {run.creator or 'a person'} has queued, will continue the rollout. To end it too:"
+        yield f"  argo terminate -n {now.namespace} {run.name}"
+    if not is_gated(snapshot):
+        if brake := pause_commands(snapshot):
+            yield "Cluster API keeps replacing machines. To pause it:"
+            yield from (f"  {command}" for command in brake)
+        return
+    close = f"  {ours('gate close', snapshot)}"
+    is_held = any(not turn.pool.exempt for turn in plan(now.poll))
+    if active_overrides(snapshot):
+        yield from ("An override still admits removals. To close it:", close)
+    elif (is_held or to_finish(now)) and not now.queued_by_people:
+        yield from ("The rollout is held. To continue it:", f"  {submit_command(now)}")
+    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.poll) if turn.pool.exempt)
+    if permits := outstanding(snapshot):
+        yield from (f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:", close)
