@@ -42,7 +42,7 @@ Pools = Annotated[
 def brake(which: Which, yes: Yes = False) -> None:
     """Pause every pool that is rolling out, and its MachineSets, using your credentials. Resume with `release`.
 
-    In enforce mode use `stop` instead: a pause also blocks the replacement of a machine that is already gone.
+    In enforce mode use `stop --after-machine` instead: a pause also blocks the successor of a machine that is gone.
     """
     from guards.core.rollout.rules.pause_commands import is_rolling, unbraked
     from workflows.live.gate import exempt_deployments

@@ -7,10 +7,13 @@ ENTRIES = {
     Exit.DONE: ("The command succeeded. For a run, the rollout is complete or there was nothing to do.", ""),
     Exit.BUG: (
         "The run was stopped, a step that you added failed, its outcome is unknown, or there is a bug.",
-        "Read `argo logs -n argo NAME`.",
+        "After a stop, run `capi-rollout explain`. Otherwise read `argo logs -n argo NAME`.",
     ),
     Exit.USAGE: ("An argument, a parameter or the config file is invalid.", "Correct what the message names."),
-    Exit.REFUSED: ("A safety rule or a check failed.", "Look up the message's [tag](rules.md)."),
+    Exit.REFUSED: (
+        "A safety rule or a check failed, or `stop --after-machine` has left machines to replace.",
+        "Look up the message's [tag](rules.md).",
+    ),
     Exit.TIMED_OUT: (
         "The rollout made no progress, or the workload cluster stayed unreachable.",
         "Run `capi-rollout explain`. For slow hardware, raise `controlPlaneTimeout` or `workersTimeout`.",

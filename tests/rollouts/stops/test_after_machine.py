@@ -196,7 +196,7 @@ def test_image_that_would_ignore_the_annotation_is_refused(is_active, change):
 
 def test_it_is_refused_without_the_gate():
     lab = in_the_first_machine()
-    lab.installed = lambda: {"enforce": "false"}
+    lab.admission.bound = False
     assert (lab.cli(AFTER_MACHINE).exit, lab.asked_to_stop) == (3, [])
 
 
