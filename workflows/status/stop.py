@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from contextlib import suppress
 
+from guards.core.gate.conditions.records import is_guarded
 from guards.core.gate.machines.accounting import outstanding
 from guards.core.gate.plan import plan
 from guards.core.request_record import RequestRecord, with_generation, with_stop
@@ -112,9 +113,10 @@ def after_stop(now: Situation) -> Iterator[str]:
         return
     close = f"  {ours('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(now.poll))
+    needs_closing = any(is_guarded(now.poll, record.pool) for record in to_finish(now))
     if active_overrides(snapshot):
         yield from ("An override still admits removals. To close it:", close)
-    elif (is_held or to_finish(now)) and not now.queued_by_people:
+    elif (is_held or needs_closing) and not now.queued_by_people:
         yield from ("The rollout is held. To continue it:", f"  {submit_command(now)}")
     yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.poll) if turn.pool.exempt)
     if permits := outstanding(snapshot):

@@ -76,7 +76,7 @@ def test_run_terminated_while_queued_is_not_reported_as_successful(management: M
     finally:
         waiting.kill()
     assert waiting.returncode == 1, told
-    assert "outcome not established" in told
+    assert "[stopped]" in told
     assert second.phase == "Pending", "the others keep their places"
 
 

@@ -41,13 +41,13 @@ def test_follow_ignores_a_run_that_had_already_ended() -> None:
     assert follow(reader(simulation), lambda _: None, timedelta(minutes=1)).exit is Exit.CLI_TIMEOUT
 
 
-def test_follow_fails_with_unknown_outcome_if_workflow_is_deleted() -> None:
+def test_follow_reports_a_stop_if_the_workflow_is_deleted() -> None:
     simulation = world("converged")
     put(simulation, run("Running"))
     simulation.at(60, lambda: simulation.drop_workflow(RUN))
     found: Result = follow(reader(simulation), lambda _: None)
     assert found.exit is Exit.BUG
-    assert "not established" in found.sentence
+    assert found.is_stop
 
 
 def test_status_says_that_runs_could_not_be_read_if_listing_workflows_is_forbidden(
