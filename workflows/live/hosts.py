@@ -14,8 +14,11 @@ def freed_hosts(now: Situation) -> list[FreedHost]:
     return [host for host in hosts if owners.get(host.server, host.machine) == host.machine]
 
 
+def awaits_a_freed_host(now: Situation, machine: Machine) -> bool:
+    is_without_host = phase(machine) is Phase.INSTALLING and not machine.has_host
+    return is_without_host and reads_servers(now.poll) and bool(freed_hosts(now))
+
+
 def state_of(now: Situation, machine: Machine) -> str:
     """Return the machine's phase in words. Nothing is being installed while a freed host awaits its reboot."""
-    if phase(machine) is Phase.INSTALLING and not machine.has_host and reads_servers(now.poll) and freed_hosts(now):
-        return "waiting for a host"
-    return phase(machine).value
+    return "waiting for a host" if awaits_a_freed_host(now, machine) else phase(machine).value

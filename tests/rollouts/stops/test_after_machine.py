@@ -160,6 +160,7 @@ def test_after_a_stop_the_freed_host_is_rebooted():
     for verb in ("status", "explain"):
         text = lab.cli(verb).text
         assert ("installing" in text, "needs a reboot" in text, "--after-machine" in text) == (False, True, True)
+        assert "add one" not in text
     assert '"phase": "installing"' in lab.cli("status -o json").text
     lab.cli(AFTER_MACHINE)
     lab.run_created()

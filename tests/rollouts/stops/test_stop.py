@@ -99,6 +99,7 @@ def test_every_command_calls_it_a_stop(strategy):
         assert ("was stopped" in text, "failed" in text.lower()) == (True, False), text
     if strategy != "Delete":
         assert json.loads(lab.cli("runs -o json").stdout)[0]["exit"] == 1
+        assert "hook purge" in lab.cli("report").text
         lab.drop_workflow("run-1")
     lab.add_run("repeated", *SUPERSEDED, tcpGeneration="1")
     text = lab.cli("explain").text
