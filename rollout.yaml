@@ -61,6 +61,6 @@ events:
   enabled: true                # start a run when a TalosControlPlane changes
   eventBus: default
 
-backstop: false
+backstop: false                # continue: resume interrupted rollouts, and notify of what waits
 monitoring: false              # true: alerts and a dashboard, for the Prometheus Operator and Grafana
 secrets: []                    # *.sops.yaml files in overlay/management/argo-workflows, decrypted by ksops

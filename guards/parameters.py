@@ -416,6 +416,11 @@ class Parameters(BaseModel):
         return self.enforce or self.covers(scope)
 
 
+NO_CONTROL_PLANES = "none"
+MAY_PING = "may-ping"
+"""The output with which a step of the backstop says that it has neither failed nor left anything unannounced."""
+
+
 class BackstopParameters(BaseModel):
     """The parameters of the periodic resync (`backstop`). An invalid value raises `pydantic.ValidationError`."""
 
@@ -427,7 +432,7 @@ class BackstopParameters(BaseModel):
     control_planes: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
         "",
         validate_default=True,
-        description="Comma-separated NAMESPACE/KIND of the control planes. Empty: TalosControlPlane in each namespace.",
+        description="Comma-separated NAMESPACE/KIND of the control planes, or `none`. Empty: each TalosControlPlane.",
     )
     skip_clusters: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
         "", validate_default=True, description="Comma-separated NAMESPACE/NAME of the Clusters with `trigger: false`."

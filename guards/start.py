@@ -29,9 +29,10 @@ from guards.parameters import (
     VerdictParameters,
 )
 from guards.probes.context import Tools
-from guards.runner.notifier import Receiver
+from guards.runner.notifier import LONGEST, Receiver
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
+from guards.runner.secret_url import SecretUrl
 from guards.shared.check_specs import SECRETS_FOLDER, decode
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL, talosconfig_key
 from guards.shared.stages import ROUND
@@ -44,6 +45,7 @@ from guards.talos.ports import TalosMachines
 if TYPE_CHECKING:
     from guards.checks.heartbeats import HeartbeatMonitor
     from guards.checks.monitor import Monitor
+    from guards.runner.backstop import Surroundings
 
 
 def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
@@ -87,9 +89,9 @@ def _client(command: Command, stop: threading.Event) -> Client:
 def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
-        from guards.runner.backstop import Surroundings, run_backstop
+        from guards.runner.backstop import run_backstop
 
-        return int(run_backstop(client, client, journal, parameters, Surroundings(_receiver)).exit)
+        return int(run_backstop(client, client, journal, parameters, _surroundings(parameters)).exit)
     if isinstance(parameters, RoundParameters):
         return int(run_round(client, client, journal, parameters).exit)
     if isinstance(parameters, SubmitParameters):
@@ -181,6 +183,19 @@ def _tools(parameters: Parameters, client: Client, stop: threading.Event) -> Too
 
     talosconfig = Path(HOSTS_FOLDER, talosconfig_key(parameters.cluster_namespace, parameters.cluster_name))
     return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))
+
+
+def _surroundings(parameters: BackstopParameters) -> "Surroundings":
+    from guards.runner.backstop import Surroundings
+    from guards.runner.backstop.expiries import mounted_expiries
+
+    surroundings = Surroundings(_receiver, partial(mounted_expiries, Path(TALOS_FOLDER), Path(SECRETS_FOLDER)))
+    if secret := parameters.ping_secret:
+        url = SecretUrl(
+            "the service", f"{parameters.workflow_namespace}/{secret}", Path(NOTIFY_FOLDER, secret), LONGEST
+        )
+        return replace(surroundings, ping=url.ping)
+    return surroundings
 
 
 def _receiver(parameters: Parameters) -> Receiver | None:

@@ -43,13 +43,7 @@ def mounted(folder: Path) -> Secrets:
 
 def from_kubeconfig(content: bytes, where: str, folder: Path) -> Endpoint:
     """Return the current context of a self-contained kubeconfig. Its PEM files are written into `folder`."""
-    document = None
-    with suppress(yaml.YAMLError, ValueError, RecursionError):  # the parser's message quotes the line
-        document = yaml.safe_load(content)
-    if not isinstance(document, dict):
-        raise Unusable(f"{where} is not a kubeconfig")
-    context = _entry(document, "context", document.get("current-context"), where)
-    cluster, user = (_entry(document, kind, context.get(kind), where) for kind in _SUPPORTED)
+    cluster, user = _current(content, where)
     for kind, entry in (("cluster", cluster), ("user", user)):
         if refused := sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED[kind]):
             raise Unusable(f"{where} uses {', '.join(refused)}; expected an embedded CA, and a token or certificate")
@@ -72,6 +66,25 @@ def from_kubeconfig(content: bytes, where: str, folder: Path) -> Endpoint:
         key=pem(user, "client-key-data"),
         server_name=str(cluster.get("tls-server-name") or "") or None,
     )
+
+
+def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
+    """Return the PEM text of a kubeconfig's CA and client certificate, if any. Raises Unusable and ValueError."""
+    cluster, user = _current(content, "the file")
+    authority, client = cluster.get("certificate-authority-data"), user.get("client-certificate-data")
+    return base64.b64decode(str(authority or "")), base64.b64decode(str(client or ""))
+
+
+def _current(content: bytes, where: str) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return the cluster and the user of a kubeconfig's current context."""
+    document = None
+    with suppress(yaml.YAMLError, ValueError, RecursionError):  # the parser's message quotes the line
+        document = yaml.safe_load(content)
+    if not isinstance(document, dict):
+        raise Unusable(f"{where} is not a kubeconfig")
+    context = _entry(document, "context", document.get("current-context"), where)
+    cluster, user = (_entry(document, kind, context.get(kind), where) for kind in _SUPPORTED)
+    return cluster, user
 
 
 def bearer(token: str, where: str) -> Callable[[], str | None]:

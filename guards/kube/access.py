@@ -193,14 +193,28 @@ GUARDS_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)), _TEMPLATE)
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
 """The RBAC rules that the Argo Events Sensor needs to create Workflows in their namespace."""
 
-EVENT_SOURCE_VERBS, BACKSTOP_VERBS = ("list", "watch"), ("list",)
-"""The RBAC verbs that the Argo EventSource and the `backstop` resync job need on control-plane objects."""
+EVENT_SOURCE_VERBS, BACKSTOP_VERBS = ("list", "watch"), ("get", "list")
+"""The RBAC verbs that the Argo EventSource and the backstop need on the objects of providers."""
 EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
-BACKSTOP_RULES = rules_for((TALOS_CONTROL_PLANE,), BACKSTOP_VERBS)
-"""The RBAC rules that let the periodic `backstop` job list control planes, if all of them are TalosControlPlanes."""
 
-BACKSTOP_RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "create")))
-"""The RBAC rules that the `backstop` resync job needs in the Workflows' namespace.
+BACKSTOP_RULES = (
+    *rules_for((CLUSTER,), ("get",)),
+    *rules_for((MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK), ("list",)),
+    Rule(COORDINATION, (LEASE.plural,), LEASE_CREATE),
+)
+"""The part of `backstop_rules` that is the same in every namespace."""
 
-It writes task results, and gets and creates Workflows.
-"""
+BACKSTOP_RUN_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get", "list", "create")), _TEMPLATE)
+"""The RBAC rules that the backstop needs in the Workflows' namespace, apart from those for the settings ConfigMaps."""
+
+
+def backstop_rules(providers: tuple[Kind, ...], leases: tuple[str, ...], permits: tuple[str, ...]) -> tuple[Rule, ...]:
+    """Return what the backstop needs in a namespace of Clusters. It cannot grant a permit."""
+    rules = list(BACKSTOP_RULES)
+    for rule in rules_for(providers, BACKSTOP_VERBS):
+        # A poll takes infrastructure machines for unreadable unless it may also watch them.
+        rules.append(replace(rule, verbs=READ) if INFRASTRUCTURE_GROUP.fullmatch(rule.group) else rule)
+    rules.append(Rule(COORDINATION, (LEASE.plural,), LEASE_NAMED, leases))
+    if permits:
+        rules.append(Rule(GATE, (ROLLOUT_PERMIT.plural,), ("get",), permits))
+    return tuple(rules)

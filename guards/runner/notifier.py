@@ -10,6 +10,7 @@ receiver's URL is a secret.
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 from guards.core.checkpoint import lasting_part
@@ -18,14 +19,11 @@ from guards.core.poll import Poll
 from guards.core.rollout.messages.notifications import Message, last_message, news
 from guards.core.verdict import Result, Verdict
 from guards.exits import Exit
-from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.proxies import is_supported
-from guards.kube.api.transport import Limits, Transport, kind_of
-from guards.kube.errors import KubeError
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.parameters import Notify, Parameters
 from guards.runner.receivers import request
+from guards.runner.secret_url import SecretUrl
 from guards.runner.session import LeaseSession
 
 LONGEST = 5.0
@@ -50,31 +48,8 @@ class Receiver:
 
     def send(self, message: Message) -> str | None:
         """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
-        try:
-            url, key, proxy = self._read("url"), self._read("key"), self._read("proxy")
-            if not url:
-                return f"Secret {self.secret} has no key url"
-            if proxy and not is_supported(proxy):
-                return f"key proxy of Secret {self.secret} is not a URL like http://HOST:PORT"
-            return self._post(url, key, proxy, message)
-        except (OSError, ValueError) as error:  # some of these errors quote the URL
-            return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
-
-    def _post(self, url: str, key: str, proxy: str, message: Message) -> str | None:
-        asked = request(self.form, url, key, message)
-        endpoint = Endpoint(asked.url, proxy=proxy or None)
-        transport = Transport(endpoint, Limits(connect=LONGEST, read=LONGEST, body=1 << 20))
-        try:
-            status = transport.send("POST", asked.url, asked.headers, asked.body, seconds=LONGEST).status
-        except KubeError as error:
-            return f"{self.form} cannot be reached{' through its proxy' if proxy else ''} ({kind_of(error)})"
-        finally:
-            transport.close()
-        return None if 200 <= status < 300 else f"{self.form} answered {status}"
-
-    def _read(self, name: str) -> str:
-        path = self.folder / name
-        return path.read_text(encoding="utf-8").strip() if path.exists() else ""
+        url = SecretUrl(self.form, self.secret, self.folder, LONGEST)
+        return url.send("POST", partial(request, self.form, message=message))
 
 
 def _forgets(receiver: Receiver) -> bool:

@@ -45,15 +45,19 @@ def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
 
     `url` may contain a username and password. `key` signs the request, unless it is empty.
     """
+    plain = ping_request(url)
+    made = FORMS[receiver](plain.url, message)
+    headers = {"Content-Type": "application/json", **_signed(key, made.body, message), **plain.headers}
+    return Request(made.url, made.body, headers)
+
+
+def ping_request(url: str) -> Request:
+    """Build a request without a body, with the URL's login as a header. Raise ValueError if `url` is malformed."""
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ValueError("is not a URL like https://…")
     bare, login = split_login(url)
-    made = FORMS[receiver](bare, message)
-    headers = {"Content-Type": "application/json", **_signed(key, made.body, message)}
-    if login:
-        headers["Authorization"] = login
-    return Request(made.url, made.body, headers)
+    return Request(bare, b"", {"Authorization": login} if login else {})
 
 
 def _ntfy(url: str, message: Message) -> Request:

@@ -26,7 +26,7 @@ RuleId = Literal[
     "minor-skip", "downgrade", "kubelet-skew", "missing-template", "missing-secret", "talos-config",
     "host-match", "host-power", "host-contention", "missing-image", "disruption-budget", "local-volume", "last-copy",
     "storage-setup", "unguarded-volume", "removed-flag", "invariant", "freed-host", "host-provider",
-    "stopped", "not-requested", "no-run", "stalled-run",
+    "stopped", "not-requested", "no-run", "stalled-run", "expiring",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below."""
 
@@ -175,6 +175,7 @@ REMARKS = {
     "stuck-deletion": Rule(),
     "no-effect": Rule(),
     "run-limit": Rule(warns=True),
+    "expiring": Rule(),
     "no-run": Rule(),
     "stalled-run": Rule(),
     "note": Rule(),

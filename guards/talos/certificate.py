@@ -28,6 +28,12 @@ def from_der(certificate: bytes) -> Certificate:
     return _parse(x509.load_der_x509_certificate, certificate)
 
 
+def last_end(bundle: bytes) -> datetime:
+    """Return the latest expiry among the certificates in PEM text. Raise ValueError if there is none."""
+    begin = b"-----BEGIN CERTIFICATE-----"
+    return max(from_pem(begin + rest).end for rest in bundle.split(begin)[1:])
+
+
 def values(name: Name, kind: str) -> list[str]:
     return [value for each, value in name if each == kind]
 

@@ -44,6 +44,12 @@ def judged(path: Path, content: bytes, now: datetime) -> Login:
     return Login(_judge(path, crt, now), _tls(path, ca, crt, key))
 
 
+def client_certificate(content: bytes) -> bytes:
+    """Return the PEM text of a talosconfig's certificate, even if that has expired. Raises BadCredential."""
+    path = Path("talosconfig")
+    return _pem(path, _context(path, content), "crt")
+
+
 def _bad(path: Path, seen: str, expected: str) -> BadCredential:
     return BadCredential(f"{path}: {seen}, expected {expected}", _renew(path))
 

@@ -39,6 +39,7 @@ from workflows.doctor.checks import (
     scheduling,
     sync_period,
     trigger,
+    unattended,
     volumes,
 )
 from workflows.doctor.collect import accounts
@@ -309,10 +310,22 @@ CHECKS = (
     ),
     Check(
         "notify",
-        "with notify: each notification Secret has a URL",
+        "somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
         "kubectl get secrets -A",
         around.receivers,
         is_prerequisite=True,
+    ),
+    Check(
+        "backstop",
+        "recommended: `backstop` is set, and its CronWorkflow is scheduled",
+        f"kubectl get {CRON_WORKFLOWS} -A",
+        unattended.backstop,
+    ),
+    Check(
+        "expiry",
+        "no Talos credential, workload kubeconfig or control-plane certificate expires within 14 days",
+        "kubectl get secrets -A",
+        unattended.expiries,
     ),
     Check(
         "runs",

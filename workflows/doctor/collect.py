@@ -52,7 +52,7 @@ from workflows.doctor.kinds import (
 from workflows.holding.deployments import container_of
 from workflows.live.checks import try_checks
 from workflows.live.mode import Liveness, Proof, prove
-from workflows.manifests import rbac, settings
+from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import objects, protection
 from workflows.manifests.hook_needs import Need, needs_of
 from workflows.manifests.metadata import BACKSTOP
@@ -231,11 +231,9 @@ def _run_objects(site: Site) -> Iterator[Place]:
         yield EVENT_BUS, site.trigger_namespace, site.events.event_bus.name
         for kind, name in trigger_parts(site):
             yield kind, site.trigger_namespace, name
-    if site.backstop:
-        yield CRON_WORKFLOW, argo, BACKSTOP
-    if site.remediation.enabled or site.hosts.reboot_freed:
-        yield SECRET, argo, site.remediation.talos_secret
-    for name in site.notify_secrets:
+    yield CRON_WORKFLOW, argo, BACKSTOP
+    kubeconfigs = {secret for cluster in site.clusters for secret in backstop.kubeconfig_secrets(site, cluster)}
+    for name in filter(None, (*backstop.talos_secrets(site), *kubeconfigs, *site.notify_secrets, site.backstop_ping)):
         yield SECRET, argo, name
     for secret in site.pod_template.image_pull_secrets:
         yield SECRET, argo, secret.name
@@ -262,7 +260,8 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
     if site.events.enabled and site.trigger_namespace != site.argo.namespace:
         yield POD, site.trigger_namespace, ""
     yield WORKFLOW, site.argo.namespace, "capi-rollout/cluster"
-    yield from {(kind, cluster.namespace, "") for cluster in site.enforced for kind in (MACHINE, MACHINE_SET)}
+    yield from ((MACHINE, namespace, "") for namespace in site.namespaces)
+    yield from {(MACHINE_SET, cluster.namespace, "") for cluster in site.enforced}
     yield from {(MACHINE_DEPLOYMENT, each.namespace, "") for each in site.clusters if each.exempt.machine_deployments}
     held = (cluster.namespace for cluster in site.enforced if strict.held_pools(site, cluster))
     yield from {(kind, namespace, "") for namespace in held for kind in (MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)}

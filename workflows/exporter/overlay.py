@@ -134,7 +134,7 @@ def _argo_workflows(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
     yield f"{folder}/{TEMPLATE_FILE}", [template.of_runs(site, of_hooks)]
     yield f"{folder}/{DRILL_FILE}", [template.of_drills(site, of_hooks)]
     if site.backstop:
-        yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", [backstop.workflow_template(site)]
+        yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
     yield f"{folder}/{kustomize.CONFIGURATION}", [kustomize.transformers(site)]
     if site.secrets:
         yield f"{folder}/{kustomize.SECRET_GENERATOR}", [kustomize.secret_generator(site)]

@@ -116,7 +116,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
                 again = f"Delete {site}, and repeat this command: it gates a cluster only if the provider allows that."
                 upgrades = f"Next, before you apply anything, {prerequisites.in_order(written, too_old, again)}"
     notes = merged(found.notes_of(chosen))
-    for note in filter(None, (*notes, *runs.notes, step_image.placeholder_warning)):
+    for note in filter(None, (*notes, *runs.notes, text.BACKSTOP, text.NOBODY, step_image.placeholder_warning)):
         say(note)
     apply = f" && kubectl apply -k {shlex.quote(str(site.parent / 'overlay/install'))}" if bundle else ""
     names = ", ".join(each.name for each in chosen)

@@ -12,7 +12,7 @@ from workflows.sensor import NAME, runs_namespace
 from workflows.site import EventBus
 
 USUAL_NAMESPACE = "argo-events"
-BY_HAND = "so commits start no runs. Start them with: capi-rollout submit"
+WITHOUT_EVENTS = "so a control-plane commit waits up to ten minutes for the backstop, or for: capi-rollout submit"
 
 
 def detect(client: Client, controllers: list[Object], of_runs: str) -> tuple[EventBus | None, str]:
@@ -20,7 +20,7 @@ def detect(client: Client, controllers: list[Object], of_runs: str) -> tuple[Eve
     try:
         beside_runs = _names_by_namespace(client, of_runs)
     except NotServed:
-        return None, f"Argo Events is not installed, {BY_HAND}"
+        return None, f"Argo Events is not installed, {WITHOUT_EVENTS}"
     if beside_runs:
         return EventBus(name=_preferred(beside_runs[of_runs])), ""
     try:
@@ -32,7 +32,7 @@ def detect(client: Client, controllers: list[Object], of_runs: str) -> tuple[Eve
         if namespace in names and not other_installation(client, namespace, of_runs):
             bus = EventBus(name=_preferred(names[namespace]), namespace=namespace)
             return bus, f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}; runs, in {of_runs}."
-    note = f"Namespace {of_runs} has no EventBus, {BY_HAND}"
+    note = f"Namespace {of_runs} has no EventBus, {WITHOUT_EVENTS}"
     if names:
         keys = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
         note += f"\nTo use a bus in {few(sorted(names))}, set in the config file: {keys}"

@@ -50,7 +50,19 @@ remediation:
 events:
   enabled: {events:<17} # start a run when a control plane changes; needs Argo Events
   eventBus: {bus:<16} # a name in argo.namespace, or a name and a namespace
+
+backstop: continue           # start missed runs, and continue interrupted ones: docs/install.md#unattended-operation
+# backstopPing: capi-rollout-ping  # a Secret whose `url` is requested every ten minutes while all is well
+# notify:                    # without it, nobody is told when a rollout fails or waits: docs/alerts.md
+#   receiver: ntfy           # or slack, discord, webhook, alertmanager
+#   secret: capi-rollout-notify  # in argo.namespace, with the key `url`
 """
+BACKSTOP = (
+    "backstop: continue. Every ten minutes, a CronWorkflow starts a run for a control-plane change of the last seven "
+    "days that has had none, and continues a rollout after a lost pod, a full Workflow or a lifted hold. It undoes no "
+    "stop, and starts no run for a worker-only commit."
+)
+NOBODY = "warning: nobody would be notified when a rollout fails or waits. Set `notify` in the file (docs/alerts.md)."
 HOSTS = "  hosts: true                # each freed host comes back; Sidero needs a ClusterRole: docs/compatibility.md\n"
 PULL_SECRETS = """\
 podTemplate:

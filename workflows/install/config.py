@@ -69,7 +69,7 @@ def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
         draft.write_text(content, encoding="utf-8")
         site = load_site(draft, for_export=True)
     write = partial(config_file.write, asked.path, content)
-    step = Step(f"Write {asked.path}", write, tuple(_described(read(client, site))))
+    step = Step(f"Write {asked.path}", write, (*_described(read(client, site)), text.BACKSTOP))
     return Config(site, (step,), (*found.notes_of(clusters), *runs.notes))
 
 

@@ -4,12 +4,12 @@ from contextlib import suppress
 from functools import partial
 
 from guards.exits import Exit
-from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW
+from guards.kube.access import LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import NotFound, NotServed
+from guards.kube.errors import Conflict, NotFound, NotServed
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
-from workflows.doctor.kinds import BINDING, EVERYWHERE, POLICY
+from workflows.doctor.kinds import BINDING, CRON_WORKFLOW, EVERYWHERE, POLICY
 from workflows.init import found
 from workflows.init.register import CRD
 from workflows.install import access, gates, objects, sync_period
@@ -17,11 +17,14 @@ from workflows.install.objects import Reference
 from workflows.install.steps import Step
 from workflows.live.situation import labels_of
 from workflows.manifests.admission import crd
+from workflows.manifests.metadata import BACKSTOP
 from workflows.site import Site
 from workflows.terminal.problem import Problem
 
 ACTIVE = "workflows.argoproj.io/completed!=true"
 GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
+ROLE_BINDING = Kind("RoleBinding", "rbac.authorization.k8s.io", "rolebindings", ("v1",))
+TRIES = 5
 THE_CRD = Reference(f"{CRD.group}/v1", CRD.name, EVERYWHERE, crd.NAME)
 WARNINGS = (
     "From then on, nothing holds a rollout, and the next sync applies whatever `protect` has rejected.",
@@ -35,13 +38,16 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
         route.require_one_cluster(site)
     _require_rest(client, site)
     steps = []
+    if backstop := _backstop(client, site):
+        steps.append(Step("Stop the backstop", partial(_stop_backstop, client, site), _deletions(backstop)))
     permits, of_others = _permits(client, site)
     if gate := _gate(client, site, permits):
         remove = partial(_remove_gate, client, site, gate)
         steps.append(Step("Remove the gate", remove, _deletions(gate), WARNINGS))
-    if rest := _other_objects(client, site):
+    if rest := [reference for reference in _other_objects(client, site) if reference not in backstop]:
         title = "Delete the orchestrator's other objects, with the records of its runs"
-        steps.append(Step(title, partial(_delete, client, rest), _deletions(rest)))
+        # They are listed again, because a pass may have created a Lease while the operator was reading.
+        steps.append(Step(title, lambda: _delete(client, _other_objects(client, site)), _deletions(rest)))
     for cluster in site.clusters:
         has_accounts = site.enforces(cluster) and gates.exists(client, cluster.namespace, cluster.name)
         store_only = route is None or not has_accounts
@@ -63,6 +69,25 @@ def _require_rest(client: Client, site: Site) -> None:
             raise Problem(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
         if (cluster.namespace, cluster.name) in gated:
             gates.require_rest(client, site, cluster)
+
+
+def _backstop(client: Client, site: Site) -> list[Reference]:
+    """Return its CronWorkflow, its passes, and the RoleBindings without which a pod that still runs can write nothing.
+
+    They do not depend on the key `backstop`, which may have been turned off since they were applied.
+    """
+    argo = site.argo.namespace
+    references = objects.listed(client, CRON_WORKFLOW, argo, gates.OURS)
+    for namespace in dict.fromkeys((argo, *site.namespaces)):
+        references += objects.listed(client, ROLE_BINDING, namespace, gates.OURS)
+    passes = objects.listed(client, WORKFLOW, argo, f"workflows.argoproj.io/cron-workflow={BACKSTOP}")
+    return [*(reference for reference in references if reference.name.startswith(BACKSTOP)), *passes]
+
+
+def _stop_backstop(client: Client, site: Site) -> None:
+    _require_rest(client, site)  # a refusal should leave the installation whole
+    _delete(client, _backstop(client, site))
+    _require_rest(client, site)  # its last pass may have started a run
 
 
 def _permits(client: Client, site: Site) -> tuple[list[Reference], list[Reference]]:
@@ -107,12 +132,20 @@ def _deletions(references: list[Reference]) -> tuple[str, ...]:
 
 
 def _delete(client: Client, references: list[Reference]) -> None:
-    for each in references:
-        if item := objects.get(client, each):
-            head = item["metadata"]
-            with suppress(NotFound):
-                kind = objects.kind_of(client, each)
-                client.delete(kind, each.namespace, each.name, head["uid"], head["resourceVersion"])
+    for reference in references:
+        for _ in range(TRIES - 1):
+            with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
+                _delete_once(client, reference)
+                break
+        else:
+            _delete_once(client, reference)
+
+
+def _delete_once(client: Client, reference: Reference) -> None:
+    if item := objects.get(client, reference):
+        head, kind = item["metadata"], objects.kind_of(client, reference)
+        with suppress(NotFound):
+            client.delete(kind, reference.namespace, reference.name, head["uid"], head["resourceVersion"])
 
 
 def _delete_crd(client: Client) -> None:

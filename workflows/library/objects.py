@@ -49,7 +49,7 @@ def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate
     """Return the `backstop` job's WorkflowTemplate and CronWorkflow as new Hera objects.
 
     This periodic job starts the runs that Argo Events failed to trigger because an event was lost. Its ServiceAccount
-    is exported only if `backstop` is true in the config file.
+    is exported only if `backstop` is set in the config file.
     """
     site = as_site(site)
     return _load(WorkflowTemplate, backstop.workflow_template(site)), _load(CronWorkflow, backstop.cron_workflow(site))

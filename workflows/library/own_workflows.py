@@ -173,6 +173,11 @@ def _warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> Iterato
                 f"{subject} is in watch mode, so a change rolls out without waiting for this Workflow. "
                 "Next: set enforce: true and trigger: false on the cluster, then capi-rollout install"
             )
+        elif cluster.trigger and site.backstop == "all":
+            yield (
+                f"{subject} has a trigger, and with `backstop: all` any change starts a run without waiting for this "
+                "Workflow. Next: set trigger: false on the cluster, then capi-rollout install"
+            )
         elif cluster.trigger and site.adapter_of(cluster) and (site.events.enabled or site.backstop):
             yield (
                 f"{subject} has a trigger, so a change to its control plane starts a run without waiting for this "

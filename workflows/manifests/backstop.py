@@ -1,8 +1,7 @@
-"""The backstop: an optional CronWorkflow that starts the runs whose trigger event was lost.
+"""The backstop: an optional CronWorkflow that compares each Cluster with its record every ten minutes.
 
-Argo Events drops events that it could not publish or that arrived while nothing was listening. The backstop polls the
-control planes every ten minutes, under its own ServiceAccount. It calls a WorkflowTemplate, so that it also works with
-`templateReferencing: Strict`.
+It calls a WorkflowTemplate, so that it also works with `templateReferencing: Strict`. It has no exit handler, because
+Argo exempts those from the deadline.
 """
 
 from collections.abc import Sequence
@@ -12,70 +11,82 @@ from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
 from guards.kube.access import TALOS_CONTROL_PLANE
-from guards.parameters import CONTRACT
+from guards.parameters import CONTRACT, MAY_PING, NO_CONTROL_PLANES, BackstopStarts
+from guards.shared.check_specs import ObjectCheck
 from guards.shared.naming import instance_labels
-from workflows.manifests.isolated import CronWorkflow, Step, Steps, WorkflowTemplate, isolated
+from guards.shared.workload_access import KUBECONFIGS
+from workflows.manifests.isolated import CronWorkflow, Script, Step, Steps, WorkflowTemplate, isolated
 from workflows.manifests.key_order import in_reading_order, names_first
 from workflows.manifests.metadata import BACKSTOP, PART_OF, Manifest
 from workflows.manifests.pinning import pinned
-from workflows.manifests.sizes import batches, numbered
-from workflows.manifests.steps import pod, script, summary
-from workflows.site import Site
+from workflows.manifests.settings import MOUNTED_SECRETS
+from workflows.manifests.sizes import ANNOTATION, excess, numbered, packed
+from workflows.manifests.steps import backstop_volumes, output, pod, script, summary
+from workflows.site import Cluster, Site
+from workflows.site.check_levels import checks_of
 
 DAY = 24 * 60 * 60
 """One day, in seconds."""
 
 VERB = "backstop"
-NAMESPACES_PER_STEP = 100
-"""The maximum number of namespaces that one step of the periodic resync CronWorkflow checks.
-
-The number has two constraints. A step's namespaces must fit into the one environment variable that holds its Argo
-inputs, and all steps must finish within ten minutes.
-"""
+PING = "backstop-ping"
+CLUSTERS_PER_STEP = 100
+"""A step's clusters must fit into the one environment variable that holds its inputs, and into ten minutes."""
 
 
 @isolated
 def workflow_template(site: Site) -> Manifest:
-    """Return the WorkflowTemplate of the periodic resync, which starts runs whose trigger event was lost.
-
-    It has one `python -m guards backstop` step, or several parallel ones if there are many namespaces.
-    """
-    parts = batches(site.namespaces, NAMESPACES_PER_STEP)
+    """Return the backstop's WorkflowTemplate. It has one step, or parallel ones for a large fleet."""
+    parts = _parts(site)
     with WorkflowTemplate(
         name=BACKSTOP,
         namespace=site.argo.namespace,
         labels=PART_OF | instance_labels(site.argo.instance_id),
         annotations={
             "workflows.argoproj.io/title": "CAPI rollout backstop",
-            "workflows.argoproj.io/description": "Starts the run of a control plane whose event got lost.",
+            "workflows.argoproj.io/description": "Starts the runs that are due, and announces what waits.",
         },
         entrypoint=VERB if len(parts) == 1 else "all",
         service_account_name=BACKSTOP,
         active_deadline_seconds=10 * 60,
         **pod(site),
     ) as template:
-        scripts = [  # constructing a Script in this context adds it to the template
-            script(site, VERB, _inputs(site, namespaces), name=name, outputs=[summary()])
-            for name, namespaces in numbered(VERB, parts)
-        ]
-        if len(scripts) > 1:
-            with Steps(name="all") as steps, steps.parallel():
-                for each in scripts:
-                    Step(name=str(each.name), template=each)
+        if len(parts) == 1:  # constructing a Script in this context adds it to the template
+            _step(site, VERB, parts[0], site.backstop_ping)
+        else:
+            _parallel_steps(site, parts)
     return in_reading_order(pinned(template.to_dict(), timedelta(seconds=DAY)))
 
 
-def cron_workflow(site: Site) -> Manifest:
-    """Return the CronWorkflow that runs every ten minutes without overlap.
+def exported_templates(site: Site) -> list[Manifest]:
+    """Return the WorkflowTemplate. If it is too large for `kubectl apply`, its steps move to further ones."""
+    whole = workflow_template(site)
+    if not excess(whole):
+        return [whole]
+    (entrypoint,) = (template for template in whole["spec"]["templates"] if "steps" in template)
+    calls = {call["name"]: call for group in entrypoint["steps"] for call in group}
+    scripts = [(template, template) for template in whole["spec"]["templates"] if template is not entrypoint]
+    manifests = [whole | {"spec": whole["spec"] | {"templates": [entrypoint]}}]
+    for name, templates in numbered(f"{BACKSTOP}-steps", packed(scripts, ANNOTATION)):
+        manifests.append(whole | {"metadata": whole["metadata"] | {"name": name}, "spec": {"templates": templates}})
+        for template in templates:
+            call = calls[template["name"]]
+            call["templateRef"] = {"name": name, "template": call.pop("template")}
+    return manifests
 
-    It keeps one successful and three failed runs.
+
+def cron_workflow(site: Site) -> Manifest:
+    """Return the CronWorkflow. It keeps only one successful and three failed passes in Argo's list.
+
+    A pass terminates the one before it, which can outlast its deadline on a dead Node. An overlap does no harm: both
+    would give a run the same name.
     """
     cron = CronWorkflow(
         name=BACKSTOP,
         namespace=site.argo.namespace,
         labels=PART_OF | instance_labels(site.argo.instance_id),
         schedules=["*/10 * * * *"],
-        concurrency_policy="Forbid",
+        concurrency_policy="Replace",
         successful_jobs_history_limit=1,
         failed_jobs_history_limit=3,
         workflow_template_ref=models.WorkflowTemplateRef(name=BACKSTOP),
@@ -84,17 +95,71 @@ def cron_workflow(site: Site) -> Manifest:
     return manifest
 
 
-def _inputs(site: Site, namespaces: Sequence[str]) -> list[Parameter]:
+def talos_secrets(site: Site) -> list[str]:
+    """Return the Secret with the Talos credentials, if runs use it."""
+    return [site.remediation.talos_secret] if site.remediation.enabled or site.hosts.reboot_freed else []
+
+
+def kubeconfig_secrets(site: Site, cluster: Cluster) -> set[str]:
+    """Return the Secrets with a cluster's read-only kubeconfigs. The others have the same CA, and a lasting token."""
+    if not site.enforces(cluster):
+        return set()
+    secrets = {KUBECONFIGS}
+    for check in checks_of(site, cluster):
+        if isinstance(check.source, ObjectCheck) and check.source.secret:
+            secrets.add(check.source.secret)
+    if budgets := site.preconditions.disruption_budgets:
+        secrets.add(budgets.secret)
+    return secrets
+
+
+def _parts(site: Site) -> list[list[Cluster]]:
+    """Divide the clusters among steps. Few Secrets per step also limit the time lost to receivers that are down."""
+    parts: list[list[Cluster]] = []
+    mounted: set[str] = set()
+    for cluster in site.clusters:
+        secrets = kubeconfig_secrets(site, cluster) | set(filter(None, [site.notify_secret_of(cluster)]))
+        if not parts or len(parts[-1]) == CLUSTERS_PER_STEP or len(mounted | secrets) > MOUNTED_SECRETS:
+            parts.append([])
+            mounted = set()
+        parts[-1].append(cluster)
+        mounted |= secrets
+    return parts
+
+
+def _parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
+    scripts = {name: _step(site, name, clusters, None) for name, clusters in numbered(VERB, parts)}
+    ping = _step(site, PING, [], site.backstop_ping) if site.backstop_ping else None
+    with Steps(name="all") as steps:
+        with steps.parallel():
+            for name, template in scripts.items():
+                Step(name=name, template=template)
+        if ping:  # Argo does not get here after a failure
+            conditions = [f"{{{{steps.{name}.outputs.parameters.{MAY_PING}}}}} == 1" for name in scripts]
+            Step(name=PING, template=ping, when=" && ".join(conditions))
+
+
+def _step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
+    urls = dict.fromkeys(filter(None, (*map(site.notify_secret_of, clusters), ping_secret)))
+    kubeconfigs = {secret for cluster in clusters for secret in kubeconfig_secrets(site, cluster)}
+    volumes = backstop_volumes(urls, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
+    inputs = _inputs(site, clusters, ping_secret)
+    return script(site, VERB, inputs, name=name, outputs=[summary(), output(MAY_PING, "0")], volumes=volumes)
+
+
+def _inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:
+    namespaces = list(dict.fromkeys(cluster.namespace for cluster in clusters)) or [site.argo.namespace]
+    kinds = [f"{cluster.namespace}/{adapter.kind}" for cluster in clusters if (adapter := site.adapter_of(cluster))]
+    is_all_talos = set(kinds) == {f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in namespaces}
     values = {
         "namespaces": ",".join(namespaces),
+        "controlPlanes": "" if is_all_talos else ",".join(dict.fromkeys(kinds)) or NO_CONTROL_PLANES,
+        "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
+        "skipClusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters if not cluster.trigger),
+        "starts": site.backstop if isinstance(site.backstop, str) else BackstopStarts.LOST_EVENTS.value,
+        "pingSecret": ping_secret,
         "workflowNamespace": "{{workflow.namespace}}",
+        "instanceId": site.argo.instance_id,
         "contract": CONTRACT,
     }
-    kinds = [f"{each}/{adapter.kind}" for each in namespaces for adapter in site.adapters_in(each)]
-    if set(kinds) != {f"{each}/{TALOS_CONTROL_PLANE}" for each in namespaces}:
-        values["controlPlanes"] = ",".join(dict.fromkeys(kinds))
-    if skipped := [f"{each}/{name}" for each in namespaces for name in site.untriggered_in(each)]:
-        values["skipClusters"] = ",".join(skipped)
-    if site.argo.instance_id:
-        values["instanceId"] = site.argo.instance_id
-    return [Parameter(name=name, value=value) for name, value in values.items()]
+    return [Parameter(name=name, value=value) for name, value in values.items() if value]

@@ -82,7 +82,8 @@ _OF_TEMPLATES = {
     "try-talosctl": "Tries whether the talosctl sidecar starts.",
     "all": "The entrypoint.",
     "drill": "Evaluates the preconditions and checks, and sends a test notification.",
-    "backstop": "Starts a run for each control plane whose event was lost.",
+    "backstop": "Compares each Cluster with its record: starts the run that is due, or notifies.",
+    "backstop-ping": "Pings the outside service, unless a step has failed or left something unannounced.",
 }
 _IN_WATCH_MODE = _OF_TEMPLATES | {
     **{

@@ -19,7 +19,7 @@ def customized(site: Site, generated: Manifest) -> Manifest:
         return generated
     try:
         changed = _changed(UserFiles(site.hook_files.folder, site.image.reference), site.customize, generated)
-        keeps_runs = site.backstop or "submitter" in site.service_accounts
+        keeps_runs = bool(site.backstop) or "submitter" in site.service_accounts
         if unsafe := unsafe_changes(generated, changed, keeps_runs=keeps_runs):
             advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
             raise Unusable(f"it {'; it '.join(unsafe)}", advice)

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator
 
 from guards.kube.access import (
     BACKSTOP_RUN_RULES,
-    BACKSTOP_VERBS,
     CAUSE_RULES,
     DRILL_RULES,
     EVENT_SOURCE_VERBS,
@@ -21,6 +20,7 @@ from guards.kube.access import (
     SUBMITTER_RULES,
     Kind,
     Rule,
+    backstop_rules,
     cluster_rules,
     read_only,
     rules_for,
@@ -142,12 +142,22 @@ def _of_the_steps(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iter
 def _of_the_triggers(site: Site, namespace: str) -> Iterator[Grant]:
     """Yield the Roles with which the triggers read the control planes of a namespace."""
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
-    if not control_planes:
-        return
-    if site.events.enabled:
+    if control_planes and site.events.enabled:
         yield EVENT_SOURCE, namespace, rules_for(control_planes, EVENT_SOURCE_VERBS), (EVENT_SOURCE,)
     if site.backstop:
-        yield BACKSTOP, namespace, rules_for(control_planes, BACKSTOP_VERBS), (BACKSTOP,)
+        yield from _of_the_backstop(site, namespace)
+
+
+def _of_the_backstop(site: Site, namespace: str) -> Iterator[Grant]:
+    providers: list[Kind] = []
+    for adapter in site.adapters_in(namespace):
+        providers += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
+        if adapter.compares_origins:
+            providers += site.infrastructure_in(namespace)
+    for name, clusters in numbered(BACKSTOP, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
+        leases = tuple(lease_name(cluster.name) for cluster in clusters)
+        permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
+        yield name, namespace, backstop_rules(tuple(providers), leases, permits), (BACKSTOP,)
 
 
 def _of_optional_accounts(site: Site) -> Iterator[Grant]:
@@ -155,19 +165,24 @@ def _of_optional_accounts(site: Site) -> Iterator[Grant]:
         yield SENSOR, site.argo.namespace, SENSOR_RULES, (SENSOR,)
     if site.backstop:
         yield f"{BACKSTOP}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP,)
+        yield from _of_the_settings(site, BACKSTOP)
     if "submitter" in site.service_accounts:
         yield SUBMITTER, site.argo.namespace, SUBMITTER_RULES, (SUBMITTER,)
     if "guards" in site.service_accounts:
         yield from _of_the_guards(site)
 
 
+def _of_the_settings(site: Site, account: str) -> Iterator[Grant]:
+    if settings.are_separate(site):
+        for name, clusters in numbered(f"{account}-settings", batches(site.clusters, CLUSTERS_PER_ROLE)):
+            names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
+            yield name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), (account,)
+
+
 def _of_the_guards(site: Site) -> Iterator[Grant]:
     """Yield the Roles of the account for the public guards. Its only write is the task result that every pod needs."""
     yield f"{GUARDS}-run", site.argo.namespace, GUARDS_RULES, (GUARDS,)
-    if settings.are_separate(site):
-        for name, clusters in numbered(f"{GUARDS}-settings", batches(site.clusters, CLUSTERS_PER_ROLE)):
-            names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
-            yield name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), (GUARDS,)
+    yield from _of_the_settings(site, GUARDS)
     for namespace in site.namespaces:
         machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
         providers = tuple(kind for adapter in site.adapters_in(namespace) for kind in adapter.granted)

@@ -261,6 +261,14 @@ def _talos(site: Site) -> SecretVolume:
     return _secret("talos", TALOS_FOLDER, site.remediation.talos_secret)
 
 
+def backstop_volumes(
+    urls: Iterable[str], kubeconfigs: Iterable[str], talos: Iterable[str]
+) -> list[EmptyDirVolume | SecretVolume]:
+    """Return the volumes of a step of the backstop, given the names of its Secrets."""
+    credentials = [*_numbered("checks", SECRETS_FOLDER, kubeconfigs), *_numbered("talos", TALOS_FOLDER, talos)]
+    return [_tmp(), *_numbered("notify", NOTIFY_FOLDER, urls), *credentials]
+
+
 def _numbered(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
     return [_secret(f"{prefix}-{number}", f"{folder}/{each}", each) for number, each in enumerate(secrets, start=1)]
 

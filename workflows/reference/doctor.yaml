@@ -23,6 +23,9 @@ argo-workflows:
 cluster-api:
   means: Cluster API's core controller is ready, and has a [supported version](install.md#requirements).
   do: Check its pod, or [upgrade it](migrating.md#upgrade-the-controllers). **A restarted controller can continue a stalled rollout.**
+backstop:
+  means: The [backstop](install.md#unattended-operation) checks the clusters between runs. It is recommended, and not required.
+  do: Set `backstop` to `continue`, and install again. After you turn it off, delete its CronWorkflow.
 clusters:
   means: Each Cluster in `rollout.yaml` exists, and has the kind of control plane that `controlPlaneProvider` names.
   do: Check that your context is the management cluster, and correct the cluster's entry.
@@ -37,6 +40,9 @@ credentials:
   means: With remediation or `hosts.rebootFreed`, each cluster has a [Talos credential](hosts.md#the-credential) with the role
     `os:operator`.
   do: Store a valid talosconfig in the Secret that `remediation.talosSecret` names.
+expiry:
+  means: No Talos credential, certificate in a workload cluster's kubeconfig, or control-plane certificate expires within 14 days.
+  do: See [expiring](#expiring).
 exempt:
   means: Each MachineDeployment that you list under `exempt` exists.
   do: Correct or remove the name.
@@ -76,8 +82,8 @@ namespaces:
   means: The namespaces that `rollout.yaml` names for the runs, the EventBus and the Clusters exist.
   do: Create the namespace, or correct its name.
 notify:
-  means: If you have set `notify`, each of its Secrets contains the URL to send notifications to.
-  do: Add the key `url` to the Secret.
+  means: Each cluster has a [receiver or Prometheus alerts](alerts.md). The Secrets of `notify` and `backstopPing` contain a URL.
+  do: Set `notify`, or add the key `url` to the Secret.
 pod-security:
   means: If their namespace has the Pod Security level `restricted`, the containers that Argo adds to each pod (its executor) and the
     exported EventBus meet that level.

@@ -358,6 +358,10 @@ quorum-hold:
 required-condition:
   means: A Ready machine counts as unavailable, because one of `requiredConditions` is not True.
   do: Check whatever sets the condition. If only workers have it, require it as `workers:TYPE`.
+expiring:
+  means: A Talos credential, a certificate in a workload cluster's kubeconfig, or the certificates of a control-plane machine expire within
+    14 days, or have expired.
+  do: Renew it with the printed commands. If git manages the Secret, change it there.
 no-run:
   means: The backstop has found outdated machines or an open replacement, and may not start a run for them.
   do: Run `capi-rollout explain`, which prints the next command.

@@ -1,7 +1,8 @@
 """The sections of the config file that describe the installation: Argo, the image, remediation and the trigger."""
 
+import re
 from datetime import timedelta
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import (
     AfterValidator,
@@ -15,6 +16,7 @@ from guards.shared.naming import RUN_DEADLINE
 from workflows.site.forms import (
     BUS_VERSION,
     DIGEST,
+    DNS_LABEL,
     IMAGE,
     LABEL_VALUE,
     SIZE,
@@ -45,6 +47,25 @@ def _usable_deadline(text: str) -> str:
     if not timedelta(minutes=1) <= parse_duration(text) <= timedelta(days=365):
         raise ValueError(f"{text!r} is out of range, expected 1m to 8760h")
     return text
+
+
+def _known_backstop(given: object) -> object:
+    if not (isinstance(given, bool) or given in ("continue", "all")):
+        raise ValueError(f"seen {given!r}, expected false, true, continue or all")
+    return given
+
+
+Backstop = Annotated[bool | Literal["continue", "all"], BeforeValidator(_known_backstop)]
+
+
+def _no_url(given: object) -> object:
+    """The error does not quote the value, which is likely to be the secret URL."""
+    if not (isinstance(given, str) and re.fullmatch(DNS_LABEL, given)):
+        raise ValueError("expected the name of a Secret, like capi-rollout-ping; the URL goes under its key url")
+    return given
+
+
+PingSecret = Annotated[Name, BeforeValidator(_no_url)]
 
 
 class Argo(Part):

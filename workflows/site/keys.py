@@ -13,7 +13,7 @@ from workflows.site.checks import Checks
 from workflows.site.clusters import OF_RUNS, Cluster, OptionalNotification, Protect, WindowText
 from workflows.site.forms import ENCRYPTED, LOCATION, USER_NAME, Part, Provider, ServiceAccount
 from workflows.site.hooks import Hooks
-from workflows.site.installation import Argo, Events, Hosts, Image, Remediation, SyncPeriod
+from workflows.site.installation import Argo, Backstop, Events, Hosts, Image, PingSecret, Remediation, SyncPeriod
 from workflows.site.pods import PodTemplate
 from workflows.site.preconditions import Preconditions
 from workflows.site.run_values import RunValues
@@ -83,7 +83,7 @@ class SiteKeys(Part):
     parameters: RunValues = Field(default={}, json_schema_extra=OF_RUNS)
     """Default parameters for every run, including triggered runs."""
     pod_template: PodTemplate = PodTemplate()
-    """Scheduling and resources of all step pods, including those of the periodic resync."""
+    """Scheduling and resources of all step pods, including those of the backstop."""
     remediation: Remediation = Remediation()
     """Automatic remediation of stuck machines."""
     notify: OptionalNotification = None
@@ -100,8 +100,15 @@ class SiteKeys(Part):
 
     In enforce mode, the RolloutPermit CRD must be installed first.
     """
-    backstop: bool = False
-    """Generate a periodic resync: a CronWorkflow that starts a run if its trigger event was lost."""
+    backstop: Backstop = False
+    """Check every ten minutes, and notify you of what waits. `true` starts only the run of a control-plane change that
+    has had none. `continue` also continues a rollout after a harmless interruption. `all` also starts runs for
+    worker-only commits and certificate rotations. See docs/install.md#unattended-operation.
+    """
+    backstop_ping: PingSecret | None = None
+    """Name of a Secret in `argo.namespace` with the key `url`, and optionally `proxy`. The backstop sends a GET there
+    after each pass, unless the pass has failed, or could not notify anybody of what waits.
+    """
     service_accounts: tuple[Literal["submitter", "guards"], ...] = Field(default=(), strict=False)
     """ServiceAccounts to generate for your own Workflows: `submitter` for a `rollout()` step, and `guards` for a script
     that calls `guards`. See docs/python.md#serviceaccounts.
@@ -125,6 +132,11 @@ class SiteKeys(Part):
         """Names of the Secrets that hold the notification receivers' URLs."""
         found = (self.notify, *(cluster.notify for cluster in self.clusters))
         return tuple(dict.fromkeys(each.secret for each in found if each and each.receiver != Notify.NOBODY))
+
+    def notify_secret_of(self, cluster: Cluster) -> str | None:
+        """Return the Secret of a cluster's receiver, or None if nobody is notified."""
+        notify = cluster.notify or self.notify
+        return notify.secret if notify and notify.receiver != Notify.NOBODY else None
 
     def enforces(self, cluster: Cluster) -> bool:
         """Return whether a cluster of this site is in enforce mode."""

@@ -74,6 +74,12 @@ class Site(SiteKeys):
         return self
 
     @model_validator(mode="after")
+    def _ping_has_a_backstop(self) -> "Site":
+        if self.backstop_ping and not self.backstop:
+            raise ValueError("backstopPing: backstop is false, so nothing would ping; set backstop, or remove this key")
+        return self
+
+    @model_validator(mode="after")
     def _providers_fit(self) -> "Site":
         require_providers_fit(self)
         require_supported_image_factory(self)

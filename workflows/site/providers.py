@@ -19,8 +19,6 @@ def require_providers_fit(site: SiteKeys) -> None:
             "hosts.rebootFreed: no cluster in enforce mode has `machines: MetalMachine`; set enforce: true for a "
             "cluster on Sidero Metal, or remove the key"
         )
-    if site.backstop and not any(adapters):
-        raise ValueError("backstop: no cluster has a supported control plane to look at; remove backstop")
     _require_account_of_one_provider(site)
 
 

@@ -7,7 +7,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
-from guards.parameters import BackstopParameters
+from guards.parameters import MAY_PING, BackstopParameters
 from guards.runner.backstop.clusters import ClusterPass, Surroundings
 from guards.runner.backstop.lost_events import start_lost_runs
 from guards.runner.backstop.reports import Report
@@ -31,7 +31,9 @@ def run_backstop(
             journal.line(clock.now(), report.text)
             reports.append(report)
     # A missing ping is the only way left to tell a person what the pass could not.
-    if not any(report.exit or report.is_unannounced for report in reports) and (problem := surroundings.ping()):
+    may_ping = not any(report.exit or report.is_unannounced for report in reports)
+    journal.count({MAY_PING: int(may_ping)})
+    if may_ping and (problem := surroundings.ping()):
         reports.append(Report(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
     return journal.end(clock.now(), _ending(reports))
 
@@ -40,6 +42,8 @@ def _ending(reports: list[Report]) -> Result:
     failures = [report for report in reports if report.exit]
     news = [report for report in reports if report.is_news and not report.exit]
     if not failures and not news:
-        return Result(Exit.DONE, f"nothing to start: {'; '.join(report.text for report in reports)}")
+        return Result(
+            Exit.DONE, f"nothing to start: {'; '.join(report.text for report in reports) or 'the pass is over'}"
+        )
     code = failures[0].exit if failures else Exit.DONE
     return Result(code, "; ".join(report.text for report in (*failures, *news)))

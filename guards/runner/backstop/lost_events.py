@@ -13,13 +13,15 @@ from guards.kube.fields import is_deleting, items, label, required, spec_changed
 from guards.kube.lease.lock import Unreadable
 from guards.kube.lease.requests import read_record
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.parameters import BackstopParameters, Parameters
+from guards.parameters import NO_CONTROL_PLANES, BackstopParameters, Parameters
 from guards.runner.backstop.reports import Report, failed
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 
 
 def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[Report]:
+    if parameters.control_planes == (NO_CONTROL_PLANES,):
+        return
     of_talos = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
     for entry in parameters.control_planes or of_talos:
         namespace, _, kind = entry.partition("/")
@@ -40,11 +42,14 @@ def _namespace(
     if not found:
         yield Report(f"no {kind} in namespace {namespace}")
     for generation in found:
-        yield (
-            _one(cluster, clock, parameters, generation)
-            if isinstance(generation, ControlPlaneGeneration)
-            else failed("unreadable", generation)
-        )
+        if isinstance(generation, Malformed):
+            yield failed("unreadable", generation)
+        # Any other Cluster is left to another step, or the config file does not list it.
+        elif (
+            not (parameters.clusters and generation.cluster)
+            or f"{namespace}/{generation.cluster}" in parameters.clusters
+        ):
+            yield _one(cluster, clock, parameters, generation)
 
 
 def _one(

@@ -10,15 +10,18 @@ from hashlib import sha256
 import pytest
 
 from guards.kube.access import (
-    BACKSTOP_RULES,
     BACKSTOP_RUN_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
     INFRASTRUCTURE,
     RUN_RULES,
     SENSOR_RULES,
+    TALOS_CONFIG,
+    TALOS_CONTROL_PLANE,
     Rule,
+    backstop_rules,
     cluster_rules,
+    infrastructure_kind,
     read_only,
 )
 from guards.shared.naming import lease_name
@@ -36,6 +39,7 @@ RUNS, CLUSTERS = "rights-runs", "rights-clusters"
 """The namespaces for this module's Workflows and Clusters, separate from those that other tests use."""
 MACHINES = ((INFRASTRUCTURE, "devmachines"),)
 LEASES = (lease_name("homelab"),)
+POLLED = TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind("DevMachine", INFRASTRUCTURE, "v1beta2")
 TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
     (RUNNER, CLUSTERS): cluster_rules(MACHINES, LEASES),
     (RUNNER, RUNS): RUN_RULES,
@@ -45,7 +49,7 @@ TABLE: dict[tuple[str, str], tuple[Rule, ...]] = {
     (SENSOR, RUNS): SENSOR_RULES,
     (EVENT_SOURCE, CLUSTERS): EVENT_SOURCE_RULES,
     (EVENT_SOURCE, RUNS): (),
-    (BACKSTOP, CLUSTERS): BACKSTOP_RULES,
+    (BACKSTOP, CLUSTERS): backstop_rules(POLLED, LEASES, ()),
     (BACKSTOP, RUNS): BACKSTOP_RUN_RULES,
     (DRILL, CLUSTERS): read_only(cluster_rules(MACHINES, ())),
     (DRILL, RUNS): DRILL_RULES,
@@ -173,10 +177,8 @@ def test_sensitive_requests_are_forbidden_for_every_service_account(
     assert "forbidden" in done.stderr.lower()
 
 
-@pytest.mark.parametrize("account", [RUNNER, REMEDIATOR])
-def test_runner_and_remediator_service_accounts_cannot_read_unrelated_leases(
-    management: Management, account: str
-) -> None:
+@pytest.mark.parametrize("account", [RUNNER, REMEDIATOR, BACKSTOP])
+def test_service_accounts_cannot_read_unrelated_leases(management: Management, account: str) -> None:
     kubectl = ("kubectl", *as_account(management, account), "-n", CLUSTERS)
     own = management.run(*kubectl, "get", "lease", *LEASES, check=False)
     assert "not found" in own.stderr.lower()

@@ -155,7 +155,8 @@ def test_resync_cron_workflow_and_the_run_it_starts_use_the_configured_argo_inst
     second: Management,
 ) -> None:
     second.apply(CONTROL_PLANE)
-    second.patch("cronworkflow", BACKSTOP, {"spec": {"schedules": ["* * * * *"]}}, NAME)
+    every_minute = {"schedules": ["* * * * *"], "concurrencyPolicy": "Forbid"}  # a pass may take longer here
+    second.patch("cronworkflow", BACKSTOP, {"spec": every_minute}, NAME)
     (started,) = wait_for("the backstop's run", lambda: workflows(second, "capi-rollout/cluster=lost"), 120)
     second.patch("cronworkflow", BACKSTOP, {"spec": {"suspend": True}}, NAME)
     assert Run(second, started["metadata"]["name"], NAME).ended().exit == 3

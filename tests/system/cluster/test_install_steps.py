@@ -137,7 +137,10 @@ def refusals_change_nothing(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     without_argo = lab.run("install", *IMAGE, "--yes")
     assert without_argo.exit_code == 3
     assert "argo-workflows/releases" in without_argo.stderr
-    serve(lab.management, *(crd("argoproj.io/v1alpha1", kind) for kind in ("Workflow", "WorkflowTemplate")))
+    serve(
+        lab.management,
+        *(crd("argoproj.io/v1alpha1", kind) for kind in ("Workflow", "WorkflowTemplate", "CronWorkflow")),
+    )
     before = lab.state()
     assert lab.run("install", "--yes").exit_code == 2, "a build from source has no image"
     assert lab.run("install", "--image", "registry.example.org/guards:1", "--yes").exit_code == 3
@@ -145,7 +148,9 @@ def refusals_change_nothing(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("workflows.terminal.confirm.is_interactive", lambda: True)
     declined = lab.run("install", *IMAGE, answer="n\n")
     assert declined.exit_code == 3
-    for shown in ("rollout.yaml", "capi-rollout-gate.default.homelab", f"default/{CORE}", "commits start no runs"):
+    for shown in ("rollout.yaml", "capi-rollout-gate.default.homelab", f"default/{CORE}"):
+        assert shown in declined.stderr
+    for shown in ("backstop: continue", "ten minutes for the backstop", "nobody would be notified"):
         assert shown in declined.stderr
     assert lab.state() == before
     assert files(Path.cwd()) == {}
@@ -213,6 +218,15 @@ def uninstall_waits_for_runs(lab: Lab) -> None:
     assert lab.state() == installed
 
 
+def uninstall_during_a_pass(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    labels = {"workflows.argoproj.io/cron-workflow": "capi-rollout-backstop"}
+    workflow = item("argoproj.io/v1alpha1", "Workflow", "argo/pass", metadata={"labels": labels})
+    lease = item("coordination.k8s.io/v1", "Lease", "default/capi-rollout-homelab")
+    with monkeypatch.context() as patch:  # both appear while the operator reads the question
+        patch.setattr("workflows.install.steps.confirm", lambda **_: create(lab.management, workflow, lease))
+        assert lab.run("uninstall", "--yes").exit_code == 0
+
+
 def test_install_asks_first_can_be_repeated_and_is_undone_by_uninstall(
     lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -223,7 +237,7 @@ def test_install_asks_first_can_be_repeated_and_is_undone_by_uninstall(
     no_config_file_releases_a_held_machine(lab)
     uninstall_waits_for_runs(lab)
 
-    assert lab.run("uninstall", "--yes").exit_code == 0
+    uninstall_during_a_pass(lab, monkeypatch)
     assert lab.state() == before
-    assert lab.get("workflows,workflowtemplates", "-A")["items"] == []
+    assert lab.get("workflows,workflowtemplates,cronworkflows", "-A")["items"] == []
     assert lab.run("uninstall", "--yes").exit_code == 0

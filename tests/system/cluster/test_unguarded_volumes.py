@@ -46,7 +46,10 @@ def next_run(lab, seconds):
 
 def test_nfs_is_one_question_and_a_later_system_holds_the_next_run_until_its_line_is_pasted(lab, monkeypatch):
     monkeypatch.setattr("guards.probes.volumes.SECONDS", 120)  # the test machine may be busy
-    serve(lab.management, *(crd("argoproj.io/v1alpha1", kind) for kind in ("Workflow", "WorkflowTemplate")))
+    serve(
+        lab.management,
+        *(crd("argoproj.io/v1alpha1", kind) for kind in ("Workflow", "WorkflowTemplate", "CronWorkflow")),
+    )
     bind(lab, volume("a", **NFS), volume("b", storageClassName="media", **NFS), volume("c", "nfs.csi.k8s.io"))
     asked = lab.run("install", *IMAGE, "--yes")
     assert asked.exit_code == 3

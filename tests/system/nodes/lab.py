@@ -132,6 +132,7 @@ class Lab:
             f"capi-rollout init --cluster {self.name} --namespace {self.name} --image {STEP_IMAGE} --install-crd",
             # `init` leaves a cluster with a single control-plane machine in watch mode, but its workers can be gated.
             "sed -i '/enforce: false/d; s/^protect: false/protect: strict/' rollout.yaml",
+            "sed -i '/^backstop:/d' rollout.yaml",  # the tests decide when a run starts
             *(f"echo '{line}' >> rollout.yaml" for line in (f"storage: [{storage}]", *lines)),
             "capi-rollout connect --yes",
             "capi-rollout export",

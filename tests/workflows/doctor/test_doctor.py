@@ -38,7 +38,14 @@ def cluster() -> Iterator[Installation]:
 
 
 @pytest.mark.thorough
-def test_doctor_passes_complete_installation_and_changes_nothing(doctor: Run, cluster: Installation) -> None:
+def test_doctor_passes_complete_installation_and_changes_nothing(
+    doctor: Run, cluster: Installation, folder: Path
+) -> None:
+    config = folder / "rollout.yaml"
+    config.write_text(config.read_text().replace("backstop: false", "backstop: true") + "notify: {receiver: ntfy}\n")
+    cluster.apply(load(config))
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "capi-rollout-notify", "namespace": "argo"}}
+    cluster.objects.append(secret | {"data": {"url": "eA=="}})
     with closing(Source()) as workload:
         workload.may.add(("list", "leases"))
         cluster.connect(workload.kubeconfig())
@@ -334,7 +341,7 @@ def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"pull-secrets", "context", "clusters", "credentials", "notify", "health-checks", "volumes"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
-    elsewhere |= {"pod-security"}
+    elsewhere |= {"pod-security", "backstop", "expiry"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

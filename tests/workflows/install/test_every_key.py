@@ -168,6 +168,7 @@ VERDICTS = {
     "hosts.rebootFreed": [(REMOVED, harmless), (True, opt_in("rebootFreed"))],
     "remediation": [(REMOVED, harmless)],
     "remediation.enabled": [(REMOVED, harmless), (True, opt_in("maxRemediations"))],
+    "backstop": [(REMOVED, harmless), (False, harmless)],
     "events": [(REMOVED, harmless)],
     "events.enabled": [(REMOVED, harmless), (False, harmless)],
     "events.eventBus": [(REMOVED, harmless), ("other", harmless)],

@@ -20,7 +20,7 @@ def test_flag_reaches_runs_drills_and_the_users_own_steps(install, cluster):
     site = Site.load(config)
     cluster.apply(site)
     templates = [item["spec"] for item in cluster.objects if item["kind"] == "WorkflowTemplate"]
-    assert [template["imagePullSecrets"] for template in templates] == [SECRETS, SECRETS]
+    assert [template["imagePullSecrets"] for template in templates] == [SECRETS] * 3
     assert cluster.the("ServiceAccount", "capi-rollout-guards")["imagePullSecrets"] == SECRETS
     assert Workflow(name="mine", **pod_settings(site)).to_dict()["spec"]["imagePullSecrets"] == SECRETS
 

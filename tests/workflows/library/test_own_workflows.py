@@ -141,6 +141,7 @@ NO_EVENTS = {"events": {"enabled": False}}
     [
         ({}, "homelab", {}, "default/homelab has a trigger"),
         (NO_EVENTS | {"backstop": True}, "homelab", {}, "default/homelab has a trigger"),
+        ({"backstop": "all"}, "homelab", {}, "any change starts a run"),
         ({}, "{{item}}", {"with_items": ["staging", "homelab"]}, "default/homelab has a trigger"),
         ({}, "edge/{{ item }}", {"with_items": ["shop", "lab"]}, "edge/lab has a trigger"),
         ({"clusters": CLUSTERS[2:3]}, "{{workflow.parameters.name}}", {}, "default/homelab has a trigger"),

@@ -1,6 +1,6 @@
 """Tests of the exported backstop (periodic resync) CronWorkflow.
 
-It is off by default, has its own ServiceAccount, never overlaps with itself, and only references its WorkflowTemplate.
+It is off by default, has its own ServiceAccount, replaces a hung pass, and only references its WorkflowTemplate.
 """
 
 from typing import Any
@@ -8,8 +8,12 @@ from typing import Any
 import pytest
 
 from guards.parameters import BACKSTOP_KNOBS, CONTRACT
+from tests.support.export.fleets import fleet
 from tests.workflows.manifests.reading import part
+from tests.workflows.manifests.test_control_planes import site as site_with
 from workflows.exporter.overlay import kustomizations
+from workflows.manifests import rbac
+from workflows.manifests.backstop import exported_templates, workflow_template
 from workflows.site import Site
 
 TEMPLATE = "argo-workflows/capi-rollout-backstop-workflowtemplate.yaml"
@@ -35,11 +39,12 @@ def test_periodic_resync_manifests_are_listed_in_the_kustomizations(rich_site: S
 
 
 @pytest.mark.thorough
-def test_cron_workflow_forbids_concurrency_and_only_references_its_template(rich_files: Any) -> None:
+def test_cron_workflow_replaces_a_hung_pass_and_references_its_template(rich_files: Any) -> None:
     """If Argo is restricted to template references, a CronWorkflow with inline templates would never run."""
     (cron,) = rich_files[CRON]
 
-    assert cron["spec"]["concurrencyPolicy"] == "Forbid"
+    assert cron["spec"]["concurrencyPolicy"] == "Replace"
+    assert (cron["spec"]["successfulJobsHistoryLimit"], cron["spec"]["failedJobsHistoryLimit"]) == (1, 3)
     assert len(cron["spec"]["schedules"]) == 1
     assert cron["spec"]["workflowSpec"] == {"workflowTemplateRef": {"name": "capi-rollout-backstop"}}
     assert cron["metadata"]["namespace"] == rich_files[TEMPLATE][0]["metadata"]["namespace"] == "argo"
@@ -55,26 +60,81 @@ def test_periodic_resync_covers_every_configured_namespace(backstop: dict[str, A
 
     assert inputs == {
         "namespaces": "default,lab",
+        "clusters": "default/homelab,lab/lab",
+        "starts": "lost-events",
         "workflowNamespace": "{{workflow.namespace}}",
         "contract": CONTRACT,
     }
-    assert {*inputs, "instanceId", "controlPlanes", "skipClusters"} == {knob.name for knob in BACKSTOP_KNOBS}
+    assert {*inputs, "instanceId", "controlPlanes", "skipClusters", "pingSecret"} == {
+        knob.name for knob in BACKSTOP_KNOBS
+    }
 
 
 def test_backstop_pod_spec_matches_rollout_step_pod(backstop: dict[str, Any], rich_files: Any) -> None:
     """The backstop pod has the same security settings, image and resources as a rollout pod; only the subcommand
-    differs.
+    and the Secrets differ.
     """
     (template,) = rich_files["argo-workflows/capi-rollout-workflowtemplate.yaml"]
     script, report = part(backstop, "backstop")["script"], part(template, "report")["script"]
 
-    assert script == report | {"command": ["python", "-m", "guards", "backstop"]}
+    assert script == report | {
+        "command": ["python", "-m", "guards", "backstop"],
+        "volumeMounts": script["volumeMounts"],
+    }
     for key in ("securityContext", "tolerations"):
         assert backstop["spec"][key] == template["spec"][key]
-    assert part(backstop, "backstop")["volumes"] == part(template, "report")["volumes"]
+    assert part(backstop, "backstop")["volumes"][0] == part(template, "report")["volumes"][0]
     assert "strategy" not in backstop["spec"]["podGC"], "a round's log stays as long as the round"
 
 
 def test_backstop_workflows_have_deadline_and_ttl(backstop: dict[str, Any]) -> None:
     assert backstop["spec"]["activeDeadlineSeconds"] == 600
     assert set(backstop["spec"]["ttlStrategy"].values()) == {86_400}
+    assert not backstop["spec"].keys() & {"onExit", "hooks"}, "Argo exempts an exit handler from the deadline"
+
+
+def inputs_of(step: dict[str, Any]) -> dict[str, str]:
+    return {row["name"]: row["value"] for row in step["inputs"]["parameters"]}
+
+
+def secrets_of(step: dict[str, Any]) -> set[str]:
+    return {volume["secret"]["secretName"] for volume in step["volumes"] if "secret" in volume}
+
+
+@pytest.mark.parametrize(("value", "starts"), [(True, "lost-events"), ("continue", "continue"), ("all", "all")])
+def test_config_value_selects_the_runs_to_start(value: Any, starts: str) -> None:
+    step = part(workflow_template(site_with(backstop=value)), "backstop")
+    assert (inputs_of(step)["starts"], secrets_of(step)) == (starts, set())
+
+
+def test_unsupported_control_plane_is_polled_but_not_listed() -> None:
+    site = site_with(backstop="all", controlPlaneProvider="other")
+    assert inputs_of(part(workflow_template(site), "backstop"))["controlPlanes"] == "none"
+    (rules,) = (rules for name, _, rules, _ in rbac.grants(site) if name == "capi-rollout-backstop")
+    assert {rule.group for rule in rules} == {"cluster.x-k8s.io", "coordination.k8s.io"}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("count", "is_split"), [(40, False), (600, True)])
+def test_fleet_pings_last_and_only_if_every_step_agrees(count: int, is_split: bool) -> None:
+    site = Site.model_validate(fleet(count, spread=True, width=63) | {"backstopPing": "ping"})
+    first, *others = exported_templates(site)
+    assert bool(others) is is_split
+    by_name = {manifest["metadata"]["name"]: manifest for manifest in others}
+
+    def called(call: dict[str, Any]) -> dict[str, Any]:
+        reference = call.get("templateRef", call)
+        return part(by_name[reference["name"]] if is_split else first, reference["template"])
+
+    calls, (ping,) = part(first, "all")["steps"]
+    clusters = []
+    for call, condition in zip(calls, ping["when"].split(" && "), strict=True):
+        assert condition == "{{steps." + call["name"] + ".outputs.parameters.may-ping}} == 1"
+        assert "continueOn" not in call
+        assert "pingSecret" not in inputs_of(called(call))
+        names = inputs_of(called(call))["clusters"].split(",")
+        receivers = {f"team-{int(name[-4:])}" for name in names}
+        assert secrets_of(called(call)) == receivers | {"capi-rollout-kubeconfigs", "capi-rollout-talos"}
+        clusters += names
+    assert clusters == [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters]
+    assert (inputs_of(called(ping))["pingSecret"], secrets_of(called(ping))) == ("ping", {"ping"})

@@ -120,7 +120,10 @@ POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12
         ({}, {"controlPlaneServiceAccount": "a/b"}, "controlPlaneServiceAccount"),
         (KUBEADM, {"controlPlaneServiceAccount": "manager"}, "controlPlaneServiceAccount"),
         (KUBEADM, {"controlPlaneServiceAccount": "a/b' || true"}, "controlPlaneServiceAccount"),
-        ({"controlPlaneProvider": "other"}, {"backstop": True}, "backstop"),
+        ({}, {"backstop": "lost-events"}, "expected false, true, continue or all"),
+        ({}, {"backstop": 1}, "expected false, true, continue or all"),
+        ({}, {"backstopPing": "ping"}, "backstop is false"),
+        ({}, {"backstop": True, "backstopPing": "https://example.org/a"}, "the name of a Secret"),
     ],
 )
 def test_invalid_or_provider_incompatible_config_keys_are_rejected(

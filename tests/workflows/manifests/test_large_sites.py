@@ -64,12 +64,15 @@ def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spr
         for name in rule.get("resourceNames", ())
     )
     alerts = {(each.namespace, f"capi-rollout.attention.{each.name}"): 2 for each in site.clusters}
-    assert granted == {(each.namespace, f"capi-rollout-{each.name}"): 2 * 3 for each in site.clusters} | alerts
+    of_backstop = {("argo", config_map["metadata"]["name"]): 1 for config_map in settings.config_maps(site)}
+    of_backstop["argo", "capi-rollout-orchestrator"] = 1
+    records = {(cluster.namespace, f"capi-rollout-{cluster.name}"): 2 * 3 + 2 for cluster in site.clusters}
+    assert granted == records | alerts | of_backstop
     rules = [rule for each in found["PrometheusRule"] for rule in each["spec"]["groups"][0]["rules"]]
     assert len({rule["labels"].get("cluster_name") for rule in rules if rule["alert"] == "CapiRolloutHeld"}) == 1000
     inputs = [row for step in steps for row in step.get("inputs", {}).get("parameters", ())]
     resynced = [name for row in inputs if row["name"] == "namespaces" for name in row["value"].split(",")]
-    assert tuple(resynced) == site.namespaces
+    assert tuple(dict.fromkeys(resynced)) == site.namespaces
 
 
 @pytest.mark.thorough

@@ -7,14 +7,18 @@ from typing import Any
 import pytest
 
 from guards.kube.access import (
-    BACKSTOP_RULES,
     BACKSTOP_RUN_RULES,
     DRILL_RULES,
     EVENT_SOURCE_RULES,
+    INFRASTRUCTURE,
     RUN_RULES,
     SENSOR_RULES,
+    TALOS_CONFIG,
+    TALOS_CONTROL_PLANE,
     Rule,
+    backstop_rules,
     cluster_rules,
+    infrastructure_kind,
     read_only,
 )
 from workflows.site import Site
@@ -28,6 +32,10 @@ LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
 READS_PERMITS = Rule("capi-rollout.github.io", ("rolloutpermits",), ("get",))
 Access = set[tuple[str, str, str, str]]
 """A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
+
+
+def polled(machines: str) -> tuple[Any, ...]:
+    return TALOS_CONTROL_PLANE, TALOS_CONFIG, infrastructure_kind(machines, INFRASTRUCTURE, "v1")
 
 
 def table(*rules: Rule) -> Access:
@@ -89,8 +97,8 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
         ("capi-rollout-drill", "default"): table(*read_only(cluster_rules(METAL, ())), READS_PERMITS),
         ("capi-rollout-drill", "lab"): table(*read_only(cluster_rules(DEV, ()))),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES),
-        ("capi-rollout-backstop", "default"): table(*BACKSTOP_RULES),
-        ("capi-rollout-backstop", "lab"): table(*BACKSTOP_RULES),
+        ("capi-rollout-backstop", "default"): table(*backstop_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
+        ("capi-rollout-backstop", "lab"): table(*backstop_rules(polled("DevMachine"), LAB, ())),
     }
 
 
@@ -150,14 +158,27 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
     workflows, results = ("argoproj.io", "workflows"), ("argoproj.io", "workflowtaskresults")
     rights = granted(rich_files["capi-rollout/rbac.yaml"])
     by_name = {resource for access in rights.values() for _, resource, _, name in access if name}
-    assert by_name == {"leases", "rolloutpermits", "rolloutpermits/status"}
+    assert by_name == {"leases", "rolloutpermits", "rolloutpermits/status", "workflowtemplates"}
     access = {where: {right[:3] for right in found} for where, found in rights.items()}
 
     assert access["capi-rollout-event-source", "default"] == {(*control_planes, "list"), (*control_planes, "watch")}
     assert access["capi-rollout-sensor", "argo"] == {(*workflows, "create")}
-    assert access["capi-rollout-backstop", "default"] == {(*control_planes, "list")}
+    assert {right[1:] for right in rights["capi-rollout-backstop", "default"]} == {
+        ("clusters", "get", ""),
+        *((kind, "list", "") for kind in ("machines", "machinesets", "machinedeployments", "machinehealthchecks")),
+        *(
+            (kind, verb, "")
+            for kind in ("taloscontrolplanes", "talosconfigs", "metalmachines")
+            for verb in ("get", "list")
+        ),
+        ("metalmachines", "watch", ""),
+        ("leases", "create", ""),
+        *(("leases", verb, *HOMELAB) for verb in ("get", "update")),
+        ("rolloutpermits", "get", *HOMELAB),
+    }
     assert access["capi-rollout-backstop", "argo"] == {
-        *((*workflows, verb) for verb in ("get", "create")),
+        *((*workflows, verb) for verb in ("get", "list", "create")),
+        ("argoproj.io", "workflowtemplates", "get"),
         *((*results, verb) for verb in ("create", "patch")),
     }
 

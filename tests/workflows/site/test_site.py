@@ -137,7 +137,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         "approval, storage, volumes, checks, hooks, tryHooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
         "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "
-        "remediation, notify, events, windows, bundle, backstop, serviceAccounts, customize, monitoring, "
+        "remediation, notify, events, windows, bundle, backstop, backstopPing, serviceAccounts, customize, monitoring, "
         "secrets, defaults",
     ),
 }

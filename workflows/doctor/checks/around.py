@@ -10,6 +10,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from guards.core.remediation.credential import unusable
+from guards.core.wording import few
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.workflow import is_suspended
@@ -110,19 +111,26 @@ def _credential(facts: Facts, cluster: Cluster, keys: Object) -> Row:
 
 
 def receivers(facts: Facts) -> Iterator[Row]:
-    """Check that each notification Secret has the key `url`.
+    """Check that somebody would be notified. Otherwise a missing receiver or URL goes unnoticed until it is needed."""
+    site = facts.site
+    for name in site.notify_secrets:
+        yield _url(facts, name, "notifications", "https://ntfy.sh/TOPIC")
+    if site.backstop_ping:
+        yield _url(facts, site.backstop_ping, "pings", "URL")
+    silent = [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)]
+    if silent and site.monitoring:
+        yield good(f"only Prometheus alerts about {few(silent)}")
+    elif silent:
+        seen = f"nobody would be notified when a rollout of {few(silent)} fails or waits"
+        yield unknown(seen, "set `notify` in rollout.yaml (docs/alerts.md)")
 
-    Without this check, a missing URL would go unnoticed until a run.
-    """
+
+def _url(facts: Facts, secret: str, messages: str, example: str) -> Row:
     namespace = facts.site.argo.namespace
-    for name in facts.site.notify_secrets:
-        if "url" in mapping(facts.get(SECRET, namespace, name) or {}, "data"):
-            yield good(f"Secret {namespace}/{name} has a URL")
-        else:
-            create = f"kubectl -n {namespace} create secret generic {name} --from-literal=url=https://ntfy.sh/TOPIC"
-            yield bad(f"Secret {namespace}/{name} has no key url, so no notifications are sent", create)
-    if not facts.site.notify_secrets:
-        yield good("not needed: notify is not configured")
+    if text(facts.get(SECRET, namespace, secret) or {}, "data", "url"):
+        return good(f"Secret {namespace}/{secret} has a URL")
+    create = f"kubectl -n {namespace} create secret generic {secret} --from-literal=url={example}"
+    return bad(f"Secret {namespace}/{secret} has no key url, so no {messages} are sent", create)
 
 
 def runs(facts: Facts) -> Iterator[Row]:

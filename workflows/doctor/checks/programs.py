@@ -34,7 +34,7 @@ def argo_events(facts: Facts) -> Iterator[Row]:
     if facts.site.events.enabled:
         yield release(running(facts, "argo-events"), "argo-events", facts.version(EVENT_SOURCE))
     else:
-        yield good("not needed: events.enabled is false, runs are started manually")
+        yield good("not needed: events.enabled is false")
 
 
 def gates(facts: Facts) -> Iterator[Row]:

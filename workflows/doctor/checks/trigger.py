@@ -5,14 +5,15 @@ change triggered one.
 from collections.abc import Iterator
 
 from guards.core.requests.lost_events import ControlPlaneGeneration, Need, judge
-from guards.kube.access import WORKFLOW
+from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import instant, items, label, text
+from guards.kube.lease.annotations import request_record_of
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.runner.backstop.lost_events import read_generation
 from guards.shared.cli_hints import cli_hint
-from guards.shared.naming import MARK
+from guards.shared.naming import MARK, lease_name
 from guards.shared.resources import EVENT_BUSES
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.collect import trigger_parts
@@ -22,7 +23,7 @@ from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.sensor import NAME as TRIGGER
 from workflows.sensor import runs_namespace
 
-BY_HAND = "events.enabled is false: runs are started manually"
+BY_HAND = "events.enabled is false: no event starts a run"
 NAME_THE_BUS = (
     f"kubectl get {EVENT_BUSES} -A  # then set events.eventBus: {{name: NAME, namespace: NAMESPACE}} in rollout.yaml"
 )
@@ -108,6 +109,9 @@ def _heard(facts: Facts, generation: ControlPlaneGeneration, run: Object | None)
     decision = judge(generation, run is not None, facts.now)
     if run is not None:
         return good(f"{generation} started {generation.run}, {text(run, 'metadata', 'creationTimestamp')}")
+    lease = facts.get(LEASE, generation.namespace, lease_name(generation.cluster))
+    if lease and generation.is_in(request_record_of(lease)):
+        return good(f"{generation} needs no further run")
     submit = cli_hint("submit", generation.cluster, generation.namespace)
     seen = f"{generation} {decision.why}"
     if decision.need is not Need.START:

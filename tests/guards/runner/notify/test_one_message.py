@@ -24,7 +24,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
-    monkeypatch.setattr(notify, "Transport", transport)
+    monkeypatch.setattr("guards.runner.secret_url.Transport", transport)
     monkeypatch.setattr(notify, "LONGEST", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
     assert (

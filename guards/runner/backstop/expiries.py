@@ -1,0 +1,56 @@
+"""Read the expiry dates of a cluster's credentials. No credential is used.
+
+One that is missing or malformed has no date. `doctor` reports that, and so does a run that needs it.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+
+from guards.checks.credentials import embedded_certificates
+from guards.checks.outcome import Unusable
+from guards.core.poll import Poll
+from guards.core.requests.expiries import ExpiryDates, expiring
+from guards.core.verdict import Finding
+from guards.shared.naming import talosconfig_key
+from guards.talos.certificate import from_pem, last_end
+from guards.talos.ports import BadCredential
+from guards.talos.talosconfig import client_certificate
+
+
+def read_dates(
+    talosconfigs: Mapping[str, bytes], kubeconfigs: Mapping[str, bytes], machines: Mapping[str, datetime]
+) -> ExpiryDates:
+    """The files are keyed by the name of their Secret."""
+    of_talos, clients, authorities = {}, {}, {}
+    for secret, content in talosconfigs.items():
+        with suppress(BadCredential, ValueError):
+            of_talos[secret] = from_pem(client_certificate(content)).end
+    for secret, content in kubeconfigs.items():
+        with suppress(Unusable, ValueError):
+            authority, client = embedded_certificates(content)
+            if client:
+                clients[secret] = from_pem(client).end
+            authorities[secret] = last_end(authority)  # during a rotation, the bundle still has the old CA
+    return ExpiryDates(of_talos, clients, authorities, machines)
+
+
+def mounted_expiries(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) -> Iterator[Finding]:
+    """Each of the two folders has a subfolder for each mounted Secret."""
+    snapshot = poll.snapshot
+    key = talosconfig_key(snapshot.cluster.namespace, snapshot.cluster.name)
+    machines = {}
+    for machine in snapshot.machines:
+        if machine.certificates_expire_at and not machine.deleting_since:
+            machines[machine.name] = machine.certificates_expire_at
+    dates = read_dates(_files(talos_folder, key), _files(kubeconfig_folder, key), machines)
+    return expiring(dates, poll.parameters, snapshot.server_time)
+
+
+def _files(folder: Path, key: str) -> dict[str, bytes]:
+    files = {}
+    for path in sorted(folder.glob(f"*/{key}")):
+        with suppress(FileNotFoundError):  # kubelet is updating the mount
+            files[path.parent.name] = path.read_bytes()
+    return files

@@ -1,0 +1,55 @@
+"""Send a request to the URL in a mounted Secret. No error quotes that URL, which is a secret."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.proxies import is_supported
+from guards.kube.api.transport import Limits, Transport, kind_of
+from guards.kube.errors import KubeError
+from guards.runner.receivers import Request, ping_request
+
+
+@dataclass(frozen=True)
+class SecretUrl:
+    service: str
+    """What errors call the other side."""
+    secret: str
+    """The Secret's `namespace/name`, for error messages."""
+    folder: Path
+    """The folder with the Secret's keys as files: `url`, and optionally `key` for signing and `proxy`."""
+    seconds: float
+    """The timeout for one request."""
+
+    def ping(self) -> str | None:
+        return self.send("GET", lambda url, _: ping_request(url))
+
+    def send(self, method: str, build: Callable[[str, str], Request]) -> str | None:
+        """Send what `build` makes of the URL and the key. Return None after a 2xx, and otherwise the problem."""
+        try:
+            url, key, proxy = self._read("url"), self._read("key"), self._read("proxy")
+            if not url:
+                return f"Secret {self.secret} has no key url"
+            if proxy and not is_supported(proxy):
+                return f"key proxy of Secret {self.secret} is not a URL like http://HOST:PORT"
+            return self._exchange(method, build(url, key), proxy)
+        except (OSError, ValueError) as error:  # some of these errors quote the URL
+            return f"Secret {self.secret} holds no URL, or an invalid key ({type(error).__name__})"
+
+    def _exchange(self, method: str, request: Request, proxy: str) -> str | None:
+        endpoint = Endpoint(request.url, proxy=proxy or None)
+        transport = Transport(endpoint, Limits(connect=self.seconds, read=self.seconds, body=1 << 20))
+        try:
+            status = transport.send(
+                method, request.url, request.headers, request.body or None, seconds=self.seconds
+            ).status
+        except KubeError as error:
+            return f"{self.service} cannot be reached{' through its proxy' if proxy else ''} ({kind_of(error)})"
+        finally:
+            transport.close()
+        return None if 200 <= status < 300 else f"{self.service} answered {status}"
+
+    def _read(self, name: str) -> str:
+        path = self.folder / name
+        return path.read_text(encoding="utf-8").strip() if path.exists() else ""

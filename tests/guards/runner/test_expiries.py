@@ -1,0 +1,61 @@
+"""Which dates are read from credentials, and from when they are announced."""
+
+from base64 import b64encode
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import yaml
+
+from guards.core.requests.expiries import ExpiryDates, expiring
+from guards.parameters import Parameters
+from guards.runner.backstop.expiries import read_dates
+from guards.shared.workload_access import KUBECONFIGS
+from tests.support.talos.pki import DAY, Authority, talosconfig
+
+NOW = datetime(2020, 6, 1, tzinfo=UTC)
+PARAMETERS = Parameters(cluster_name="lab", workflow_namespace="runs")
+
+
+def kubeconfig(authority: bytes, client: bytes) -> bytes:
+    document = {
+        "current-context": "a",
+        "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+        "clusters": [{"name": "a", "cluster": {"certificate-authority-data": b64encode(authority).decode()}}],
+        "users": [{"name": "a", "user": {"client-certificate-data": b64encode(client).decode()}}],
+    }
+    return yaml.safe_dump(document).encode()
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "command"),
+    [
+        ("talosconfigs", "talos", "kubectl -n runs patch secret talos"),
+        ("kubeconfig_clients", "mine", "kubectl -n runs patch secret mine"),
+        ("kubeconfig_authorities", KUBECONFIGS, "capi-rollout connect --cluster default/lab"),
+        ("machines", "cp-1", "--scope control-plane -n runs"),
+    ],
+)
+def test_date_is_announced_from_14_days_before_under_one_key(kind, name, command):
+    dates = ExpiryDates(**{kind: {name: NOW + 14 * DAY}})
+    assert list(expiring(dates, PARAMETERS, NOW - timedelta(seconds=1))) == []
+    (near,), (past,) = (expiring(dates, PARAMETERS, now) for now in (NOW, NOW + 99 * DAY))
+    assert near.key == past.key != ""
+    assert command in near.remedies[0].command
+
+
+def test_only_the_earliest_machine_is_named():
+    (finding,) = expiring(ExpiryDates(machines={"cp-1": NOW + DAY, "cp-2": NOW}), PARAMETERS, NOW)
+    assert "cp-2" in finding.text
+
+
+def test_expired_certificates_are_read_and_the_newest_ca_counts():
+    authority = Authority()
+    old, new = (authority.client(["os:operator"], NOW - DAY, end) for end in (NOW, NOW + DAY))
+    kubeconfigs = {"certificate": kubeconfig(old.crt + new.crt, old.crt), "token": kubeconfig(old.crt, b"")}
+    dates = read_dates({"talos": talosconfig(authority, client=old).encode()}, kubeconfigs, {})
+    assert dates == ExpiryDates({"talos": NOW}, {"certificate": NOW}, {"certificate": NOW + DAY, "token": NOW})
+
+
+@pytest.mark.parametrize("content", [b"", b"\xff", b"a: [", b"a: b", kubeconfig(b"x", b""), kubeconfig(b"", b"x")])
+def test_malformed_credential_has_no_date(content):
+    assert read_dates({"a": content}, {"a": content}, {}) == ExpiryDates()

@@ -1,0 +1,79 @@
+"""Checks of what goes wrong while nobody looks: the backstop, and the dates at which something expires."""
+
+import base64
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from datetime import datetime
+
+from guards.core.requests.expiries import NOTICE, expiring
+from guards.kube.access import MACHINE, SECRET
+from guards.kube.fields import at, instant, is_deleting, label, text
+from guards.parameters import Parameters
+from guards.runner.backstop.expiries import read_dates
+from guards.shared.naming import CLUSTER_LABEL, talosconfig_key
+from guards.shared.remedies import Remedy
+from guards.shared.resources import CRON_WORKFLOWS
+from workflows.doctor.checks.installed import GRANT
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import CRON_WORKFLOW
+from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests.backstop import kubeconfig_secrets, talos_secrets
+from workflows.manifests.metadata import BACKSTOP
+from workflows.site import Cluster
+
+
+def backstop(facts: Facts) -> Iterator[Row]:
+    namespace = facts.site.argo.namespace
+    cron, subject = facts.get(CRON_WORKFLOW, namespace, BACKSTOP), f"CronWorkflow {namespace}/{BACKSTOP}"
+    if not facts.site.backstop and cron:  # `kubectl apply` deletes nothing
+        delete = f"kubectl -n {namespace} delete {CRON_WORKFLOWS} {BACKSTOP}"
+        yield unknown(f"backstop is false, but {subject} is left over, and can still start runs", delete)
+    elif not facts.site.backstop:
+        seen = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
+        yield unknown(seen, "set `backstop: continue` in rollout.yaml")
+    elif cron is None:
+        yield bad(f"{subject} does not exist", GRANT)
+    elif at(cron, "spec", "suspend"):
+        yield unknown(f"{subject} is suspended", f"argo cron resume -n {namespace} {BACKSTOP}")
+    else:
+        yield good(f"{subject} is scheduled")
+
+
+def expiries(facts: Facts) -> Iterator[Row]:
+    site, rows = facts.site, []
+    machines = _machine_dates(facts)
+    for cluster in site.clusters:
+        name = f"{cluster.namespace}/{cluster.name}"
+        talosconfigs = _files(facts, cluster, talos_secrets(site))
+        kubeconfigs = _files(facts, cluster, kubeconfig_secrets(site, cluster))
+        dates = read_dates(talosconfigs, kubeconfigs, machines.get(name, {}))
+        parameters = Parameters(
+            cluster_name=cluster.name, cluster_namespace=cluster.namespace, workflow_namespace=site.argo.namespace
+        )
+        for finding in expiring(dates, parameters, facts.now):
+            rows.append(unknown(finding.text, _as_one_line(finding.remedies[0])).about(name))
+    yield from rows or [good(f"no known expiry within {NOTICE.days} days")]
+
+
+def _as_one_line(remedy: Remedy) -> str:
+    by_hand = [step.text for step in remedy.steps if not step.command]
+    return " && ".join(remedy.commands) + (f"  # first: {'; '.join(by_hand)}" if by_hand else "")
+
+
+def _files(facts: Facts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
+    files, key = {}, talosconfig_key(cluster.namespace, cluster.name)
+    for name in secrets:
+        with suppress(ValueError):  # the checks of the credentials themselves report that
+            files[name] = base64.b64decode(text(facts.get(SECRET, facts.site.argo.namespace, name) or {}, "data", key))
+    return files
+
+
+def _machine_dates(facts: Facts) -> dict[str, dict[str, datetime]]:
+    """Return when the certificates of each Machine expire, by the NAMESPACE/NAME of its Cluster."""
+    dates: dict[str, dict[str, datetime]] = {}
+    for namespace in facts.site.namespaces:
+        for machine in facts.all(MACHINE, namespace):
+            if (expires_at := instant(machine, "status", "certificatesExpiryDate")) and not is_deleting(machine):
+                of_cluster = dates.setdefault(f"{namespace}/{label(machine, CLUSTER_LABEL)}", {})
+                of_cluster[text(machine, "metadata", "name")] = expires_at
+    return dates
