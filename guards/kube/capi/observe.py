@@ -24,7 +24,7 @@ from guards.kube.capi.assemble import Rows, assemble
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.served import first_served
-from guards.kube.capi.health_checks import health_check_row
+from guards.kube.capi.health_checks import HealthCheckRow, health_check_row
 from guards.kube.capi.infrastructure import Infrastructure
 from guards.kube.capi.listings import Listings, served_at
 from guards.kube.capi.machine_events import machine_events
@@ -59,6 +59,8 @@ class Observer:
     clock: Clock
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
+    shared_health_checks: dict[str, list[HealthCheckRow]] | None = field(default=None, kw_only=True)
+    """A cache by namespace, for a caller that polls many Clusters once each. No label selects those of one Cluster."""
     pace: Pace = field(init=False)
     """The rate limiter for polls that are triggered by watch events.
 
@@ -180,8 +182,14 @@ class Observer:
             found = self._with_origins(replace(empty, events=events), control_plane, self._adapter)
         if Scope.WORKERS in scopes:
             found = self._with_deployments(found)
-        checks = self._listings.all(MACHINE_HEALTH_CHECK, health_check_row, labels="")
-        return replace(found, health_checks=tuple(checks))
+        return replace(found, health_checks=tuple(self._health_checks()))
+
+    def _health_checks(self) -> list[HealthCheckRow]:
+        namespace = self.parameters.cluster_namespace
+        cache = {} if self.shared_health_checks is None else self.shared_health_checks
+        if namespace not in cache:
+            cache[namespace] = self._listings.all(MACHINE_HEALTH_CHECK, health_check_row, labels="")
+        return cache[namespace]
 
     def _cluster(self) -> ClusterFacts:
         try:

@@ -23,6 +23,7 @@ from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import applied_values, config_maps_in
 from guards.kube.argo.triggered import run_workflow
 from guards.kube.argo.unfinished import unfinished_runs
+from guards.kube.capi.health_checks import HealthCheckRow
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.lease.lock import LeaseLock, Unreadable
@@ -57,6 +58,7 @@ class ClusterPass:
     surroundings: Surroundings
     _undeliverable: dict[str, str] = field(default_factory=dict)
     """Why each receiver has failed in this pass, by its Secret. Its timeout would add up over a fleet."""
+    _health_checks: dict[str, list[HealthCheckRow]] = field(default_factory=dict)
 
     def __iter__(self) -> Iterator[Report]:
         if not self.parameters.clusters:
@@ -89,7 +91,7 @@ class ClusterPass:
         stored = read_record(self.cluster, parameters)
         lease_state, holder = LeaseLock(self.cluster, self.clock, parameters).peek()
         try:
-            snapshot = Observer(self.cluster, self.clock, parameters).poll()
+            snapshot = Observer(self.cluster, self.clock, parameters, shared_health_checks=self._health_checks).poll()
         except NotFound:
             yield Report("does not exist")
             return

@@ -5,6 +5,7 @@ Where host speed matters, a ratio to a well-known baseline is printed too.
 
 from collections.abc import Callable
 
+from tests.meta.bench.backstop import backstop
 from tests.meta.bench.checks import checks
 from tests.meta.bench.fleet import fleet
 from tests.meta.bench.manifests import manifests
@@ -21,7 +22,7 @@ def bench(sizes: Sizes, show: Callable[[Row], object]) -> None:
     """Run all benchmarks, and pass each row to `show` as soon as it is measured."""
 
     def compute() -> None:
-        for part in (programs, rehearsals, simulations, fleet, checks, manifests, plans, size):
+        for part in (programs, rehearsals, simulations, fleet, checks, manifests, plans, size, backstop):
             for row in part(sizes):
                 show(row)
 

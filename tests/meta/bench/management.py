@@ -1,6 +1,7 @@
 """A fake API server on loopback that serves a Cluster: lists, watches and kubectl's discovery. It counts requests."""
 
 import json
+import re
 import socket
 import threading
 from contextlib import suppress
@@ -11,6 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 from tests.support.api.faulty import Reply, Request, reply
 from tests.support.kube.served import Objects, Served
 
+OBJECTS = re.compile(r"/api(?:s/([^/]+))?/(\w+)/namespaces/([^/]+)/(\w+)(?:/(.+))?")
 STREAM = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\r\n"
 
 
@@ -72,3 +74,29 @@ class Management(Served):
                         self._news.wait()
                     new, told = self._events[told:], len(self._events)
                 connection.sendall(b"".join(line for where, at, line in new if where == path and at > since))
+
+
+class Namespaced(Management):
+    """Serves the objects of several namespaces, and stores those that are created. Their names must be unique."""
+
+    def __init__(self, objects: Objects) -> None:
+        super().__init__(objects | {"argoproj.io/v1alpha1/workflows": []})
+        self.kinds["argoproj.io/v1alpha1/workflows"] = "Workflow"
+
+    def _answer(self, request: Request) -> Reply:
+        match = OBJECTS.fullmatch(urlsplit(request.path).path)
+        if match is None:
+            return super()._answer(request)
+        self.seen.append(request)
+        group, version, namespace, plural, name = match.groups("")
+        stored = self.objects[f"{group}/{version}/{plural}"]
+        if request.method == "POST":
+            item = json.loads(request.body)
+            item["metadata"] |= {"uid": f"{plural}-{len(stored)}", "resourceVersion": str(self.version)}
+            stored.append(item)
+            return reply(201, item)
+        if name:
+            return self._object(request, f"{group}/{version}", plural, name)
+        items = [item for item in stored if item["metadata"]["namespace"] == namespace]
+        # The selector of runs has operators that `_list` does not know.
+        return self._list(request if items else replace(request, path=""), f"{group}/{version}", plural, items)

@@ -47,6 +47,8 @@ class Sizes(NamedTuple):
     """The number of files in the larger tree for the benchmark of `plan --git`."""
     probed: tuple[int, int] = (60, 600)
     """The machines of the two clusters whose preconditions are evaluated, in multiples of 30."""
+    clusters: tuple[int, int] = (10, 100)
+    """The sizes of the two fleets over which the backstop makes a pass."""
 
 
 def seconds(samples: Sequence[float]) -> str:

@@ -22,6 +22,7 @@ SMALL = Sizes(
     manifests=10,
     planned=50,
     probed=(30, 30),
+    clusters=(1, 2),
 )
 
 
