@@ -128,3 +128,12 @@ def test_healthy_peer_that_leaves_with_a_permit_withholds_no_reboot():
     assert lab.removed == ["a-1", "b-1"]
     assert lab.reboot_requests
     assert lab.urgent == []
+
+
+def test_host_is_not_rebooted_if_the_lease_had_no_room_for_its_peers(monkeypatch):
+    monkeypatch.setattr("guards.kube.lease.annotations.LIMIT", 0)
+    lab = Scene()
+    lab.on_removal("w-1", lab.kill_pod)
+    lab.run(RESEND)
+    assert lab.reboot_requests == {}
+    assert "last-copy/w" in lab.pages[0].text
