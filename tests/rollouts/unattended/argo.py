@@ -1,0 +1,191 @@
+"""A model of Argo Workflows: names, the mutex's queue, the TTL, and the ways in which a Workflow ends."""
+
+import json
+
+from guards.kube.access import ARGO, WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.parameters import ASKED
+from guards.shared.naming import ENTRYPOINT, LOCK_NAMESPACE, WORKFLOW_TEMPLATE
+from guards.simulator import stored
+from tests.support.rollouts.lab import DAY, Lab
+from tests.support.rollouts.processes import Concurrent, Ended
+from tests.support.rollouts.watched import WatchedRun
+
+TTL = 7 * DAY
+COMPLETED = "workflows.argoproj.io/completed"
+MUTEX = f"{LOCK_NAMESPACE}/Mutex/default/homelab"
+LOST_PODS = {
+    "deleted": ("Error", "pod deleted"),
+    "killed": ("Failed", "main: Error (exit code 137)"),
+    "power-cut": ("Failed", "main: Unknown (exit code 255)"),
+}
+
+
+class Workflow(WatchedRun):
+    """A run that keeps the metadata and the spec with which it was created."""
+
+    def __init__(self, argo: "Argo", record: stored.Stored, creator: str) -> None:
+        self.arguments = {row["name"]: row["value"] for row in record.body["spec"]["arguments"]["parameters"]}
+        given = {name: value for name, value in self.arguments.items() if value}
+        super().__init__(argo, **argo.settings | given, workflowName=record.name, workflowUid=record.uid)
+        self.name, self.record, self.creator = record.name, record, creator
+        self.started_at: float | None = None
+        self.finished_at: float | None = None
+        self.ending = ""
+        """What ended the run from outside, if anything did."""
+        self.process = None
+
+    def begin(self) -> None:
+        self.started_at = self.cluster.seconds
+        if self.cluster.can_pull:
+            self._spawn(self.execute)
+        else:
+            self._add(f"{self.name}[0].preflight", "Pod", "preflight", phase="Pending", message="ImagePullBackOff")
+            self.publish()
+
+    def publish(self, phase: str = "Running") -> None:
+        argo, now = self.cluster, f"{self.cluster.now():%FT%TZ}"
+        status = self.record.body.setdefault("status", {"startedAt": now})
+        status |= {"phase": phase, "nodes": _Nodes(self.nodes)}
+        status["storedWorkflowTemplateSpec"] = {"entrypoint": ENTRYPOINT}
+        if phase in ("Pending", "Running"):
+            state = "waiting" if phase == "Pending" else "holding"
+            status["synchronization"] = {"mutex": {state: [{"mutex": MUTEX, "holder": f"argo/{argo.active.name}"}]}}
+        else:
+            status.pop("synchronization", None)
+            status["finishedAt"] = now
+            self.finished_at = argo.seconds
+            argo.finished(self)
+        self.record.labels |= {COMPLETED: str("finishedAt" in status).lower(), "workflows.argoproj.io/phase": phase}
+        argo.touch(self.record)
+
+    def hang(self) -> None:
+        """End the pod's process without Argo's noticing, as when its Node dies."""
+        if self.process and not self.process.has_ended:
+            self.process.fate = Ended
+            self.process.resume()
+        self.process = None
+
+    def stop(self) -> None:
+        self.record.body["spec"]["shutdown"] = "Stop"
+        self._end("stop", "Failed", "workflow shutdown with strategy:  Stop", has_report=True)
+
+    def terminate(self) -> None:
+        self.record.body["spec"]["shutdown"] = "Terminate"
+        self._end("terminate", "Failed", "workflow shutdown with strategy:  Terminate", has_report=False)
+
+    def delete(self) -> None:
+        if self.finished_at is None:
+            self._end("delete", "Failed", "", has_report=False)
+        self.cluster.remove(self.record)
+
+    def lose_pod(self, how: str = "deleted", *, has_report: bool = True) -> None:
+        """End the step after its last retry."""
+        self._end("lost-pod", *LOST_PODS[how], has_report=has_report)
+
+    def crash(self, message: str = "main: Error (exit code 1): internal error") -> None:
+        self._end("crash", "Failed", message, has_report=True)
+
+    def overflow(self) -> None:
+        """Argo keeps the last status that fitted, in which the step still runs."""
+        self.hang()
+        self.ending = self.ending or "full"
+        self.record.body["status"]["message"] = "workflow is longer than maximum allowed size. compressed size 1049000"
+        self.publish("Error")
+
+    def _end(self, ending: str, phase: str, message: str, *, has_report: bool) -> None:
+        self.hang()
+        self.ending = ending
+        for node in self.nodes.values():
+            if node["phase"] in ("Running", "Pending"):
+                node |= {"phase": phase, "message": message}
+
+        def report() -> None:
+            self.report = self._at(f"{self.name}.onExit", "report")
+            self.publish(phase)
+
+        if has_report and self.started_at is not None and self.cluster.can_pull:
+            self._spawn(report)
+        else:
+            self.publish(phase)
+
+    def _spawn(self, body) -> None:
+        self.process = self.cluster.spawn(body)
+        self.process.resume()
+
+
+class _Nodes(dict):
+    """The steps only read a Workflow's nodes, and a copy for each request would dominate the time."""
+
+    def __deepcopy__(self, memo):
+        return self
+
+
+class Argo(Concurrent, Lab):
+    """A cluster whose Workflows run in the background, one at a time, while the test lets time pass."""
+
+    def __init__(self, settings: dict[str, str], **options) -> None:
+        self.settings = settings
+        """The cluster's parameters in the installed WorkflowTemplate."""
+        self.argo_is_up, self.can_pull = True, True
+        self.client = "step"
+        """Who makes the API requests."""
+        super().__init__(**options)
+        self.suspended_for = 1000 * DAY  # lifts the harness's limit on time
+
+    @property
+    def unfinished(self) -> list[Workflow]:
+        return [run for run in self.runs if run.finished_at is None]
+
+    @property
+    def active(self) -> Workflow | None:
+        return next((run for run in self.unfinished if run.started_at is not None), None)
+
+    def add_workflow(self, body: dict, creator: str) -> Workflow:
+        record = stored.create(self, WORKFLOW, "v1alpha1", "argo", body)
+        record.body["generateName"] = body["metadata"].get("generateName")
+        self.after(1, self.reconcile_workflows)
+        return Workflow(self, record, creator)
+
+    def reconcile_workflows(self) -> None:
+        if not self.argo_is_up or not self.reachable:
+            return
+        for run in self.runs:
+            if run.finished_at is not None and self.seconds - run.finished_at > TTL and self.exists(run.record):
+                run.delete()
+        for run in self.unfinished:
+            if self.active is None:
+                self.begin(run)
+            elif run.started_at is None:
+                run.publish("Pending")
+
+    def begin(self, run: Workflow) -> None:
+        run.begin()
+
+    def finished(self, run: Workflow) -> None:
+        self.after(1, self.reconcile_workflows)
+
+    def create(self, kind, namespace, body):
+        if kind.name != WORKFLOW.name:
+            return super().create(kind, namespace, body)
+        self._enter("create", kind, namespace)
+        return self._object(self.add_workflow(body, self.client).record)
+
+    def get(self, kind, namespace, name):
+        if (kind.name, namespace, name) != (WORKFLOW_TEMPLATE_KIND.name, "argo", WORKFLOW_TEMPLATE):
+            return super().get(kind, namespace, name)
+        self._call()
+        values = {"name": "siteValues", "value": json.dumps({"default/homelab": self.settings})}
+        arguments = {"parameters": [{"name": knob.name} for knob in ASKED]}
+        spec = {"arguments": arguments, "templates": [{"inputs": {"parameters": [values]}}]}
+        return {"kind": kind.name, "metadata": {"namespace": namespace, "name": name}, "spec": spec}
+
+    def _permitted(self, verb, group, resource, namespace, name):
+        if self.client != "step" and group == ARGO:
+            return (verb, resource) not in self.revoked
+        return super()._permitted(verb, group, resource, namespace, name)
+
+    def _object(self, record):
+        item = super()._object(record)
+        if prefix := item.pop("generateName", None):  # the simulator stores no such metadata
+            item["metadata"]["generateName"] = prefix
+        return item

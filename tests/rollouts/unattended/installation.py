@@ -1,0 +1,226 @@
+"""An installation that nobody watches: the Sensor, the backstop, a receiver, and what people do now and then."""
+
+import copy
+from contextlib import suppress
+from dataclasses import replace
+from io import StringIO
+from types import SimpleNamespace
+
+from guards.core.verdict import Finding
+from guards.kube.argo.triggered import run_workflow, triggered_run
+from guards.kube.errors import Conflict
+from guards.output.journal import Journal
+from guards.parameters import BackstopParameters
+from guards.runner.backstop import Surroundings, run_backstop
+from guards.shared import naming
+from guards.shared.check_specs import encode
+from guards.shared.remedies import safe
+from guards.simulator.timing import NEVER
+from tests.rollouts.unattended.argo import Argo, Workflow
+from tests.rollouts.unattended.judge import RequestJudge
+from tests.support.rollouts.harness import LEASE
+from tests.support.rollouts.lab import HOUR
+
+PASS = 600
+CLUSTER = {"clusterName": "homelab", "clusterNamespace": "default"}
+SETTINGS = {
+    "enforce": "true", "controlPlaneTimeout": "15m", "workersTimeout": "15m", "pollInterval": "5m", "notify": "webhook",
+}  # fmt: skip
+
+
+class Installation(Argo):
+    """It starts with three control-plane machines and two workers, and with the Sensor's first run finished."""
+
+    def __init__(self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, **settings):
+        """`starts` is the backstop's parameter, or None without a backstop."""
+        self.starts, self.has_trigger = starts, has_trigger
+        self.unbootable, self.expiries, self.pings = set(), [], []
+        self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
+        settings = SETTINGS | {"controlPlaneProvider": provider} | settings
+        super().__init__(
+            settings, provider=provider, seed=seed, workers={"w": 2}, enforce=settings["enforce"] == "true"
+        )
+        self.referee = RequestJudge(self)
+        self.send_event()
+        self.live(60)
+
+    # Time
+
+    def live(self, seconds: float = HOUR, until=lambda: False) -> None:
+        """Let time pass, with a pass of the backstop every ten minutes."""
+        end = self.seconds + seconds
+        while self.seconds < end - 0.01 and not until():
+            self.advance(max(min(end, self.next_pass) - self.seconds, 0), until)
+            if self.seconds >= self.next_pass - 0.01:
+                self.next_pass = self.seconds + PASS
+                self.reconcile_workflows()
+                self.run_pass()
+            self.referee.check()
+
+    def idle(self, seconds: float, stride: float = 12 * HOUR) -> None:
+        """Let a long time pass. Once nothing has happened for an hour, simulate only one pass for each `stride`."""
+        end = self.seconds + seconds
+        while end - self.seconds > 1:
+            if self.seconds - self.referee.last_change > HOUR + PASS:
+                self._skip(max(min(stride, end - self.seconds) - PASS, 0))
+            self.live(min(PASS, end - self.seconds))
+
+    def _skip(self, seconds: float) -> None:
+        self.engine.seconds += seconds
+        self.engine._queue[:] = [(at + seconds, *event) for at, *event in self.engine._queue]
+        self.next_pass = self.seconds + PASS  # a waiting pod polls first
+
+    def until_removed(self, count: int = 1) -> Workflow:
+        """Return the active run as soon as so many further machines have begun to leave."""
+        wanted = len(self.removed) + count
+        self.live(until=lambda: len(self.removed) >= wanted)
+        assert len(self.removed) == wanted
+        return self.active
+
+    def run_pass(self) -> None:
+        if not (self.starts and self.argo_is_up and self.can_pull and self.reachable):
+            return
+        parameters = BackstopParameters(
+            namespaces="default", workflow_namespace="argo", clusters="default/homelab", starts=self.starts,
+            control_planes=f"default/{self.control_plane.kind}",
+            skip_clusters="" if self.has_trigger else "default/homelab",
+        )  # fmt: skip
+        surroundings = Surroundings(
+            receiver=lambda _: self.receiver,
+            expiries=lambda _: self.expiries,
+            ping=lambda: self.pings.append(self.seconds),
+        )
+        log, self.client = StringIO(), "backstop"
+        try:
+            run_backstop(self, self, Journal(log), parameters, surroundings)
+        finally:
+            self.client = "step"
+            print(log.getvalue(), end="")
+
+    def note(self, event: str) -> None:
+        print(f"=== {self.now():%d %T} {event}")
+        self.referee.last_change = self.seconds
+
+    # Git and the Sensor
+
+    def push(self, *pools: str, boots: bool = True, is_lost: bool = False) -> None:
+        self.note(f"commit to {pools}, boots: {boots}, event lost: {is_lost}")
+        self.commit(*pools)
+        if not boots:
+            self.unbootable |= {self.pool(name).template for name in pools}
+        self.referee.committed(pools)
+        if "cp" in pools and not is_lost:
+            self.send_event()
+
+    def usual_plan(self, machine):
+        plan = super().usual_plan(machine)
+        if self.unbootable and self.pool(machine.rpartition("-")[0]).template in self.unbootable:
+            return replace(plan, boot=NEVER)
+        return plan
+
+    def send_event(self) -> None:
+        """Report the control plane to the Sensor, as a change of its spec or a restart of the EventSource does."""
+        pool = self.control_plane
+        name = naming.triggered_workflow(pool.name, pool.uid, pool.generation)
+        if self.has_trigger:
+            with suppress(Conflict):
+                self.add_workflow(
+                    triggered_run(name, "argo", CLUSTER | {"tcpGeneration": str(pool.generation)}), "sensor"
+                )
+
+    def replay(self) -> None:
+        """Delete the finished Workflows, and restart the EventSource."""
+        self.note("replay")
+        for run in self.runs:
+            if run.finished_at is not None and self.exists(run.record):
+                run.delete()
+        self.send_event()
+
+    # People
+
+    def submit(self, creator: str = "person", **arguments: str) -> Workflow:
+        self.note(f"{creator} submits {arguments}")
+        is_person, prefix = creator == "person", naming.name_prefix("homelab")
+        name = {"generateName": prefix} if is_person else {"name": f"{prefix}{self.version:010x}"}
+        body = run_workflow(name, "argo", CLUSTER | arguments, None)
+        body["metadata"]["annotations"][naming.SUBMITTED_BY] = "ann" if is_person else f"{naming.BY_A_WORKFLOW}staged"
+        return self.add_workflow(body, creator)
+
+    def resubmit(self, run: Workflow) -> Workflow:
+        self.note(f"resubmit {run.name}")
+        labels = {key: value for key, value in run.record.labels.items() if "argoproj" not in key}
+        labels["workflows.argoproj.io/resubmitted-from-workflow"] = run.name
+        metadata = {"generateName": f"{run.name}-", "labels": labels, "annotations": run.record.annotations}
+        spec = copy.deepcopy(run.record.body["spec"])
+        spec.pop("shutdown", None)
+        body = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata, "spec": spec}
+        return self.add_workflow(body, "person")
+
+    def lift_hold(self) -> None:
+        self.note("hold lifted")
+        self.cluster.annotations.pop(naming.HOLD_ANNOTATION, None)
+        self.touch(self.cluster)
+
+    # What happens by itself
+
+    def rotate_certificates(self) -> None:
+        """Have the kubeadm provider call its machines outdated, without a change to its spec."""
+        self.note("rotation")
+        for machine in self.machines(self.control_plane):
+            machine.template = replace(machine.template, config="expiring")
+        self.referee.rotated()
+        self.look_again()
+
+    def expire_soon(self, key: str = "talos") -> None:
+        self.note("expiry")
+        renew = safe("renew it", "talosctl config new")
+        self.expiries.append(Finding("credential", f"the {key} credential expires soon", remedies=(renew,), key=key))
+
+    def disconnect(self) -> None:
+        """Make later runs wait for a check that needs access to the workload cluster."""
+        self.is_connected = False
+        self.check(lambda: self.is_connected)
+        self.settings["checks"] = encode([*self.checks])
+
+    def forget_requests(self) -> None:
+        """Leave the Lease as a release without the record would have."""
+        self.note("record lost")
+        if lease := self.find("Lease", LEASE):
+            lease.annotations.pop("capi-rollout/request", None)
+            self.touch(lease)
+        self.referee.forgot()
+
+    # Observations
+
+    def begin(self, run: Workflow) -> None:
+        self.note(f"{run.name} of the {run.creator} begins with {run.arguments}")
+        self.referee.began(run)
+        super().begin(run)
+
+    def finished(self, run: Workflow) -> None:
+        self.note(f"{run.name} ends: {run.ending or run.exit}")
+        if self.active is None:
+            self._monitor = None
+        self.referee.ended(run)
+        super().finished(run)
+
+    def _receive(self, message) -> str | None:
+        if self.receiver_error:
+            return self.receiver_error
+        print(f">>> {self.now():%d %T} {self.client}: {message.title}: {message.text}")
+        commands = [command for remedy in message.remedies for command in remedy.commands]
+        seen = {"event": message.event, "urgent": message.urgent, "text": message.text, "sender": self.client}
+        self.messages.append(SimpleNamespace(at=self.seconds, commands=[*commands, *message.commands], **seen))
+        return None
+
+    @property
+    def notices(self) -> list[SimpleNamespace]:
+        return [message for message in self.messages if message.sender == "backstop"]
+
+    @property
+    def automatic_runs(self) -> list[Workflow]:
+        return [run for run in self.runs if run.creator == "backstop"]
+
+    def advised(self, words: str, since: float = 0) -> bool:
+        """Return whether a notification has named a command with these words."""
+        return any(words in command for message in self.messages if message.at >= since for command in message.commands)

@@ -1,0 +1,153 @@
+"""An oracle for unattended rollouts. It knows what people did, and never reads the product's record of that.
+
+1. No machine goes that nobody asked for.
+2. A commit that does not boot costs one machine.
+3. Whatever needs a person is announced within an hour, with a command, or the ping stops.
+4. Reminders come at most daily, and a cluster that needs nothing causes none.
+"""
+
+import re
+from collections import Counter
+from dataclasses import dataclass
+
+from tests.support.rollouts.lab import DAY, HOUR
+
+STOPS = ("stop", "terminate", "delete")
+ACCIDENTS = ("lost-pod", "full")
+OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "checks"}
+
+
+@dataclass
+class Request:
+    run: object
+    specs: dict
+    may_continue: bool = True
+
+
+class RequestJudge:
+    def __init__(self, site) -> None:
+        self.site = site
+        self.last_change = 0.0
+        self.request: Request | None = None
+        self.is_stopped = False
+        self.new_changes: set[str] = set()
+        """The pools with a commit or a rotation for which no run has begun."""
+        self.has_new_commit = False
+        """Whether no run has begun for the control plane's last commit."""
+        self.allowed: dict[str, dict] = {}
+        """By a run's name, the spec to which it may take each pool."""
+        self._rotations, self._grants, self._notices = 0, 0, 0
+        self._committed_at = -DAY
+        self._waits_since: float | None = None
+        self._machines: list = []
+        site.each_event.append(self._check_grants)
+
+    def specs(self) -> dict:
+        """Return what Git asks of each pool. Only a ClusterClass changes versions here, and for both pools."""
+        control_plane, workers = self.site.control_plane.template, self.site.pool("w").template
+        return {"cp": (control_plane, self._rotations), "w": (workers.config, control_plane.version)}
+
+    def committed(self, pools) -> None:
+        self.new_changes |= set(pools)
+        if "cp" in pools:
+            self.has_new_commit, self._committed_at = True, self.site.seconds
+
+    def rotated(self) -> None:
+        if self.site.active is None:  # to a run, these are more machines of the same spec
+            self._rotations += self.request is None or not self.request.may_continue
+        self.new_changes.add("cp")
+
+    def forgot(self) -> None:
+        self.request = None
+        self.has_new_commit |= self.site.seconds - self._committed_at < DAY
+
+    def began(self, run) -> None:
+        specs = {name: spec for name, spec in self.specs().items() if run.parameters.covers(self.site.pool(name).scope)}
+        self.allowed[run.name] = {}
+        if run.creator == "backstop":
+            assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
+        if self._is_new_request(run):
+            self.request, self.is_stopped = Request(run, specs), False
+            self.allowed[run.name] = specs
+            if self._is_latest(run) and self.site.can_pull:
+                self.new_changes -= set(specs)
+                self.has_new_commit &= "cp" not in specs
+        elif self._is_continuation(run):
+            asked, given = (each.parameters.model_dump(exclude=OF_ONE_RUN) for each in (self.request.run, run))
+            self.allowed[run.name] = self.request.specs if given == asked else {}
+
+    def _is_latest(self, run) -> bool:
+        generation = run.parameters.tcp_generation
+        return not generation or int(generation) == self.site.control_plane.generation
+
+    def _is_new_request(self, run) -> bool:
+        if run.creator in ("person", "workflow"):
+            return True
+        if self.has_new_commit and self.site.has_trigger:
+            return True
+        is_opted_in = run.creator == "backstop" and self.site.starts == "all" and self.site.has_trigger
+        return is_opted_in and bool(self.new_changes) and not self.is_stopped
+
+    def _is_continuation(self, run) -> bool:
+        if run.creator != "backstop" or self.site.starts == "lost-events" or self.request is None:
+            return False
+        first = self.request.run
+        return self.request.may_continue and first.creator != "workflow" and not first.parameters.repair
+
+    def ended(self, run) -> None:
+        self._check_grants()
+        if self.allowed.pop(run.name, None) and self.request:
+            was_held = run.exit == 3 and "[hold]" in run.sentence
+            self.request.may_continue = run.ending in ACCIDENTS or was_held
+            self.is_stopped = run.ending in STOPS
+
+    def _check_grants(self) -> None:
+        site = self.site
+        for grant in site.grants[self._grants :]:
+            self._grants += 1
+            self._waits_since, self.last_change = None, site.seconds
+            name, allowed = grant.pool.name, self.allowed.get(grant.run, {})
+            follows_commit = bool(allowed) and self.has_new_commit and site.has_trigger
+            assert allowed.get(name) == self.specs()[name] or follows_commit, f"nobody asked for {grant.machines}"
+
+    def check(self) -> None:
+        machines = [(machine.name, machine.ready()) for machine in self.site.machines()]
+        if machines != self._machines:
+            self._machines, self.last_change = machines, self.site.seconds
+        self._check_grants()
+        self._check_cost()
+        self._check_silence()
+        self._check_reminders()
+
+    def _check_cost(self) -> None:
+        costs = Counter(machine.template for machine in self.site.machines())
+        for template in self.site.unbootable:
+            assert costs[template] <= 1, f"{template} does not boot, and has cost {costs[template]} machines"
+
+    def _check_silence(self) -> None:
+        site, run = self.site, self.site.active
+        waits_as_configured = run and run.process and run.suspension and run.suspension.until
+        is_pinging = site.pings and site.seconds - site.pings[-1] < HOUR / 4
+        if site.converged or waits_as_configured or not is_pinging:
+            self._waits_since = None
+        elif self._waits_since is None:
+            self._waits_since = site.seconds
+        elif site.seconds - self._waits_since >= HOUR:
+            since = site.grants[-1].at if site.grants else 0
+            assert site.advised("", since), "the rollout has waited for an hour in silence"
+
+    def _check_reminders(self) -> None:
+        site, notices = self.site, self.site.notices
+        for index in range(self._notices, len(notices)):
+            notice = notices[index]
+            assert notice.commands, f"no next command: {notice.text}"
+            has_cause = not site.converged or site.unfinished or site.expiries or site.records
+            assert has_cause, f"a needless notification: {notice.text}"
+            for earlier in notices[:index]:
+                if earlier.at >= self.last_change and _without_numbers(earlier) == _without_numbers(notice):
+                    assert notice.at - earlier.at >= DAY - 1, f"a reminder within a day: {notice.text}"
+        self._notices = len(notices)
+
+
+def _without_numbers(notice) -> str:
+    return re.sub(r"(\d+[dhms]?)+", "", notice.text)

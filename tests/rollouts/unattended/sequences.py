@@ -1,0 +1,197 @@
+"""Seeded sequences of a year's ordinary events, which overlap because most leave the rollout unfinished."""
+
+from random import Random
+
+from guards.simulator import faults
+from tests.rollouts.unattended.argo import LOST_PODS
+from tests.rollouts.unattended.installation import PASS, Installation
+from tests.support.rollouts.lab import DAY, HOUR
+
+EVENTS = []
+
+
+def event(method):
+    EVENTS.append(method)
+    return method
+
+
+class Sequence:
+    def __init__(self, seed: int) -> None:
+        self.pick = Random(seed).choice
+        starts = self.pick((None, "lost-events", "continue", "continue", "all", "all"))
+        self.site = Installation(starts, provider=self.pick(("talos", "kubeadm")), seed=seed)
+
+    def play(self, length: int = 6) -> None:
+        site = self.site
+        try:
+            for _ in range(length):
+                happen = self.pick(EVENTS)
+                site.note(f"EVENT {happen.__name__} ({site.starts}, {site.provider})")
+                happen(self)
+                site.idle(self.pick((5, 60, PASS, 2 * PASS, 1.5 * HOUR)))
+            site.idle(1.5 * DAY)
+        finally:
+            site.end_processes()
+
+    def interrupt(self, action) -> None:
+        """Apply `action` to the active run, after a commit if there is none."""
+        if self.site.active is None:
+            self.commit()
+        self.site.live(self.pick((2, 15, 40, 70, 100)))
+        if self.site.active and not self.site.active.ending:
+            action(self.site.active)
+
+    def for_a_while(self) -> None:
+        self.site.idle(self.pick((60, 2 * PASS, 2 * HOUR)))
+
+    @event
+    def commit(self):
+        self.site.push(*self.pick((["cp"], ["cp", "w"])))
+
+    @event
+    def unbootable_commit(self):
+        self.site.push(*self.pick((["cp"], ["w"], ["cp", "w"])), boots=False)
+
+    @event
+    def killed_pod(self):
+        self.interrupt(lambda _: self.site.kill_pod())
+
+    @event
+    def management_outage(self):
+        seconds = self.pick((60, 2 * PASS))
+        self.interrupt(lambda _: faults.cut_management(self.site, seconds))
+        self.site.live(seconds + 1)
+
+    @event
+    def closed_window(self):
+        self.site.settings["windows"] = f"{self.site.now():%a} {min(self.site.now().hour + 2, 23):02}:00 23h".lower()
+        self.commit()
+        self.site.live(60)
+        del self.site.settings["windows"]
+
+    @event
+    def argo_down(self):
+        self.site.argo_is_up = False
+        self.commit()
+        self.for_a_while()
+        self.site.argo_is_up = True
+
+    @event
+    def worker_commit(self):
+        self.site.push("w")
+
+    @event
+    def worker_commit_during_a_run(self):
+        self.interrupt(lambda _: self.site.push("w"))
+
+    @event
+    def rotation(self):
+        if self.site.provider == "kubeadm" and not self.site.unbootable:
+            self.site.rotate_certificates()
+
+    @event
+    def lost_event(self):
+        self.site.push("cp", is_lost=True)
+
+    @event
+    def freeze(self):
+        self.site.hold()
+        self.commit()
+        self.for_a_while()
+        self.site.lift_hold()
+
+    @event
+    def lost_pod(self):
+        self.interrupt(lambda run: run.lose_pod(self.pick(list(LOST_PODS)), has_report=self.pick((True, False))))
+
+    @event
+    def full_workflow(self):
+        self.interrupt(lambda run: run.overflow())
+
+    @event
+    def deadline(self):
+        self.site.settings["deadline"] = "30s"
+        self.commit()
+        del self.site.settings["deadline"]
+
+    @event
+    def slow_host(self):
+        newest = self.site.machines(self.site.control_plane)[-1].name
+        self.site.plan(f"cp-{int(newest[3:]) + 1}", provision=HOUR / 2)
+        self.commit()
+
+    @event
+    def workload_outage(self):
+        self.interrupt(lambda _: faults.cut_workload(self.site))
+        self.site.live(PASS)
+        faults.restore_workload(self.site)
+
+    @event
+    def paused_pool(self):
+        faults.pause(self.site, "MachineDeployment", "w")
+        self.site.push("cp", "w")
+        self.for_a_while()
+        faults.resume(self.site, "MachineDeployment", "w")
+        self.site.note("unpaused")
+
+    @event
+    def dead_node(self):
+        self.interrupt(lambda run: run.hang())
+        self.for_a_while()
+        self.interrupt(lambda run: self.pick((run.stop, run.lose_pod))())
+
+    @event
+    def unpullable_image(self):
+        if not self.site.unfinished:
+            self.site.can_pull = False
+            self.commit()
+            self.for_a_while()
+            self.interrupt(lambda run: run.stop())
+            self.site.can_pull = True
+
+    @event
+    def expiring_credential(self):
+        self.site.expire_soon()
+        self.for_a_while()
+        self.site.expiries.clear()
+
+    @event
+    def rotated_workload_ca(self):
+        self.site.disconnect()
+        self.commit()
+        self.for_a_while()
+        self.site.is_connected = True
+
+    @event
+    def provider_upgrade(self):
+        self.site.serve("v1beta1" if self.site.api == "v1beta2" else "v1beta2")
+
+    @event
+    def product_upgrade(self):
+        if not self.site.unfinished:
+            self.site.forget_requests()
+
+    @event
+    def ttl_and_restart(self):
+        self.site.idle(8 * DAY, stride=2 * DAY)
+        self.site.send_event()
+
+    @event
+    def replay(self):
+        self.site.replay()
+
+    @event
+    def stop(self):
+        self.interrupt(lambda run: self.pick((run.stop, run.stop, run.terminate, run.delete))())
+
+    @event
+    def submit(self):
+        arguments = self.pick(({}, {"acknowledge": "true"}, {"scope": "control-plane"}, {"stuckAfter": "40m"}))
+        self.site.submit(self.pick(("person", "person", "workflow")), **arguments)
+        if self.pick((True, False)):
+            self.site.live(2)
+            self.lost_pod()
+
+    @event
+    def resubmit(self):
+        self.site.resubmit(self.pick(self.site.runs))

@@ -1,0 +1,63 @@
+"""Under a ClusterClass, one commit changes the workers' spec long after the control plane's."""
+
+import pytest
+
+from tests.rollouts.unattended.installation import Installation
+from tests.support.rollouts.harness import NEW
+
+pytestmark = pytest.mark.thorough
+
+
+class Classy(Installation):
+    """A Cluster with a ClusterClass, whose workers get a new version once the control plane has it."""
+
+    wanted = ""
+
+    def upgrade(self):
+        self.wanted = NEW
+        self.touch(self.cluster)
+        self.change("cp", version=NEW)
+        self.referee.committed(["cp"])
+        self.send_event()
+        self.once(lambda: self.converged, lambda: self.after(20, self.change, "w", version=NEW))
+
+    def _object(self, record):
+        item = super()._object(record)
+        if record.kind == "Cluster":
+            version = self.wanted or self.control_plane.template.version
+            item["spec"]["topology"] = {"version": version, "workers": {"machineDeployments": [{"name": "w"}]}}
+            reconciled = {"type": "TopologyReconciled", "status": "True"}
+            item["status"]["conditions"] = [*item["status"].get("conditions", ()), reconciled]
+        if record.kind == "MachineDeployment":
+            item["metadata"]["labels"] = item["metadata"]["labels"] | {"topology.cluster.x-k8s.io/deployment-name": "w"}
+        return item
+
+
+@pytest.mark.parametrize("removals", [1, 3, 4])
+def test_an_interrupted_upgrade_is_continued_with_its_workers(install, removals):
+    site = install(kind=Classy, provider="kubeadm")
+    site.upgrade()
+    site.until_removed(removals).overflow()
+    site.live()
+    assert len(site.removed) == 5
+    assert not site.urgent
+
+
+def test_the_workers_new_version_does_not_end_a_stop(install):
+    site = install("all", kind=Classy, provider="kubeadm")
+    site.upgrade()
+    site.until_removed(3).stop()
+    site.live()
+    site.replay()
+    site.live()
+    assert len(site.removed) == 3
+
+
+def test_a_worker_commit_after_an_accident_is_not_rolled_out(install):
+    site = install(kind=Classy, provider="kubeadm")
+    site.upgrade()
+    site.until_removed(3).overflow()
+    site.push("w")
+    site.live()
+    assert len(site.removed) == 3
+    assert site.advised("capi-rollout submit")

@@ -1,0 +1,13 @@
+import pytest
+
+from tests.rollouts.unattended.sequences import Sequence
+
+SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 8 else pytest.mark.deep) for seed in range(200)]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_judge_accepts_a_sequence_of_ordinary_events(seed):
+    sequence = Sequence(seed)
+    sequence.play()
+    assert all(removal.permitted for removal in sequence.site.judge.removals.values())
+    assert not sequence.site.etcd_quorum_lost
