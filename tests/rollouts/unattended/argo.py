@@ -42,6 +42,17 @@ class Workflow(WatchedRun):
             self._add(f"{self.name}[0].preflight", "Pod", "preflight", phase="Pending", message="ImagePullBackOff")
             self.publish()
 
+    def run_pod(self, verb, world):
+        self._journal = world.journal
+        return super().run_pod(verb, world)
+
+    def step(self, verb):
+        """Add the `events` output, from which `report` takes a failure's remedies."""
+        result = super().step(verb)
+        events = {"name": "events", "value": self._journal._events[0].text()}
+        self.nodes[str(len(self.nodes) - 1)]["outputs"]["parameters"].append(events)
+        return result
+
     def publish(self, phase: str = "Running") -> None:
         argo, now = self.cluster, f"{self.cluster.now():%FT%TZ}"
         status = self.record.body.setdefault("status", {"startedAt": now})

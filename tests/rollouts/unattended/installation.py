@@ -35,6 +35,7 @@ class Installation(Argo):
         """`starts` is the backstop's parameter, or None without a backstop."""
         self.starts, self.has_trigger = starts, has_trigger
         self.unbootable, self.expiries, self.pings = set(), [], []
+        self.runs = []
         self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
         settings = SETTINGS | {"controlPlaneProvider": provider} | settings
         super().__init__(
@@ -69,6 +70,15 @@ class Installation(Argo):
         self.engine.seconds += seconds
         self.engine._queue[:] = [(at + seconds, *event) for at, *event in self.engine._queue]
         self.next_pass = self.seconds + PASS  # a waiting pod polls first
+
+    def requeue(self, pool, seconds) -> None:
+        """Thin out a held controller's retries, which would dominate the time. Each permit wakes it."""
+        is_idle = self.runs and self.seconds - self.referee.last_change > 120
+        super().requeue(pool, max(seconds, 300) if is_idle else seconds)
+
+    def update_status(self, kind, namespace, body, *, dry_run=False):
+        self.poke(self.control_plane)
+        return super().update_status(kind, namespace, body, dry_run=dry_run)
 
     def until_removed(self, count: int = 1) -> Workflow:
         """Return the active run as soon as so many further machines have begun to leave."""

@@ -14,7 +14,9 @@ from tests.support.rollouts.lab import DAY, HOUR
 
 STOPS = ("stop", "terminate", "delete")
 ACCIDENTS = ("lost-pod", "full")
-OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "checks"}
+OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope"}
+"""A request has the specs of its scope only, so a continuation can narrow that, but not widen it."""
+OF_THE_TEMPLATE = {"checks", "windows", "deadline"}
 
 
 @dataclass
@@ -73,7 +75,8 @@ class RequestJudge:
                 self.new_changes -= set(specs)
                 self.has_new_commit &= "cp" not in specs
         elif self._is_continuation(run):
-            asked, given = (each.parameters.model_dump(exclude=OF_ONE_RUN) for each in (self.request.run, run))
+            others = OF_ONE_RUN | OF_THE_TEMPLATE
+            asked, given = (each.parameters.model_dump(exclude=others) for each in (self.request.run, run))
             self.allowed[run.name] = self.request.specs if given == asked else {}
 
     def _is_latest(self, run) -> bool:
@@ -114,6 +117,8 @@ class RequestJudge:
         machines = [(machine.name, machine.ready()) for machine in self.site.machines()]
         if machines != self._machines:
             self._machines, self.last_change = machines, self.site.seconds
+        if self.site.converged:
+            self.is_stopped = False  # nothing is left of what was stopped
         self._check_grants()
         self._check_cost()
         self._check_silence()

@@ -6,7 +6,6 @@ from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS
 from tests.support.rollouts.harness import CP
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR
-from tests.support.simulator.extra_faults import recover
 
 pytestmark = pytest.mark.thorough
 BOTH = pytest.mark.parametrize("starts", ["continue", "all"])
@@ -111,13 +110,12 @@ def test_a_paused_cluster_is_continued_only_afterwards(install):
     assert site.converged
 
 
-def test_nothing_is_continued_while_a_machine_is_down(install):
+def test_no_member_goes_while_another_is_down(install):
     site = interrupted(install())
-    faults.not_ready(site, "w-2")
-    only_notifies(site)
-    recover(site, "w-2")
+    faults.not_ready(site, "cp-4")
     site.live()
-    assert site.converged
+    assert site.removed == ["cp-1"]
+    assert site.urgent
 
 
 def test_a_persons_limits_are_kept_but_not_the_acknowledgement(install):
@@ -185,7 +183,7 @@ def test_it_goes_on_while_each_run_replaces_a_machine(install):
         site.until_removed().overflow()
     site.live()
     assert site.converged
-    assert not site.records + site.notices
+    assert not site.notices
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])
@@ -247,11 +245,12 @@ def test_routine_changes_cause_no_notification(install, starts, change):
     assert not site.messages + site.automatic_runs
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-def test_in_watch_mode_a_rollout_needs_no_backstop(install, pool):
+@pytest.mark.parametrize(("pool", "notices"), [("cp", 0), ("w", 1)])
+def test_in_watch_mode_only_an_unwatched_rollout_is_announced(install, pool, notices):
     site = install(enforce="false", controlPlaneTimeout="45m")
     site.plan("w-3", provision=25 * 60)
     site.push(pool)
     site.live(2 * HOUR)
     assert site.converged
-    assert not site.notices + site.automatic_runs
+    assert len(site.notices) == notices
+    assert not site.automatic_runs

@@ -82,7 +82,8 @@ class WatchedRun(Run):
         if yielded.resume_in:
             self._add(name, "Skipped", "wait-for-approval", phase="Skipped")
         else:
-            asked = node_for(wait, self.name, "Running") | {"inputs": inputs(**values, run=self.name, id=own_id)}
+            uid = self.parameters.workflow_uid
+            asked = node_for(wait, uid, "Running") | {"inputs": inputs(**values, run=uid, id=own_id)}
             self.approval = self._add(name, "Suspend", "wait-for-approval", **asked)
         result = self._at(f"{path}[0].watch", "wait")
         assert result.exit not in RETRIED
