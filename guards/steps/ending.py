@@ -73,7 +73,9 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     if environment.receiver is not None:
         not_sent = tell_end(environment.clock, environment.receiver, parameters, result, ledger)
         failed.append(not_sent)
-        if result.exit not in (Exit.DONE, Exit.USAGE) and not not_sent:
+        # Without a next command, as after a lost pod or a crash, the backstop's notification is still news.
+        has_command = any(remedy.commands for finding in result.findings for remedy in finding.remedies)
+        if result.exit not in (Exit.DONE, Exit.USAGE) and has_command and not not_sent:
             record_announcement(environment.cluster, environment.clock, parameters)
     return result.noting(*failed)
 
