@@ -67,8 +67,6 @@ def _has_had_a_run(pool: Pool, generation: int, run: Submission, last: LastRun |
 def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool:
     if record.stopped_at is None:
         return False
-    if record.ending is Ending.STOPPED and record.control_plane_uid not in ("", pool.uid):
-        return True  # a restore makes an old change look new
     return min(run.created_at, pool.changed_at or run.created_at) < record.stopped_at
 
 
@@ -78,6 +76,8 @@ def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: S
         return f"{pool} has not changed for {RUN_KEPT.days} days"
     if known_generation(record, poll.snapshot):
         return ""
+    if record.control_plane_uid:  # a restore makes an old change look new
+        return f"{pool} was restored or recreated after the last run"
     if pool.changed_at is None:
         return f"no earlier run is recorded, and neither is the time at which {pool} changed"
     if not is_outdated(poll.snapshot, pool):
