@@ -146,6 +146,6 @@ def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> Reque
     record = with_request(record, snapshot, request)
     if parameters.tcp_generation:  # a later generation has a run of its own, to which this one may yield
         return with_generation(record, snapshot, int(parameters.tcp_generation))
-    if request.scope is Scope.ALL and not request.is_repair:  # it does all that a triggered run would
+    if request.scope is not Scope.WORKERS and not request.is_repair:  # a late event must not lift a person's limits
         return with_generation(record, snapshot)
     return record
