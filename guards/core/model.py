@@ -325,6 +325,8 @@ class Pool:
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
     changed_at: datetime | None = field(default=None, compare=False)
     """The latest time at which the spec may have changed. None if unknown. For messages only."""
+    pending_template: str = ""
+    """What `template` becomes with the version of the `pending` upgrade. Empty if none is pending."""
 
     @property
     def resource(self) -> str:

@@ -121,7 +121,10 @@ def control_plane_of(snapshot: Snapshot) -> Pool | None:
 def specs_of(snapshot: Snapshot) -> Specs:
     """Workers count with their replicas, because a scale-down can need permits too."""
     control_plane = [f"{pool.uid} {pool.generation}" for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
-    workers = [f"{pool.uid} {pool.template} {pool.replicas}" for pool in snapshot.pools_of(Scope.WORKERS)]
+    workers = []
+    for pool in snapshot.pools_of(Scope.WORKERS):
+        # Under a ClusterClass, the workers get the version of the same commit only after the control plane.
+        workers.append(f"{pool.uid} {pool.pending_template or pool.template} {pool.replicas}")
     return Specs(fingerprint(*control_plane), fingerprint(*sorted(workers)))
 
 

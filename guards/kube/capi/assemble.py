@@ -162,11 +162,14 @@ def _deployment(row: PoolRow, owners: _Owners, wanted: Topology | None) -> Pool:
     pool = _pool(row, Scope.WORKERS, paused, machine_sets.unfinished(row, sets, owners.why), ())
     oldest_first = sorted(sets, key=lambda one: (one.created_at, one.name))
     moving = {name for one in sets if not owners.why[one.uid] for name in one.move_sources}
+    pending = topology.pending_for_workers(wanted, row.topology_name, row.template.version)
+    upgraded = replace(row.template, version=wanted.version) if wanted and pending else None
     return replace(
         pool,
         sets=tuple(_machine_set(one, row, owners, moves=one.name in moving) for one in oldest_first),
         from_topology=wanted is not None and bool(row.topology_name),
-        pending=topology.pending_for_workers(wanted, row.topology_name, row.template.version),
+        pending=pending,
+        pending_template=template_fingerprint(upgraded, row.rollout_after) if upgraded else "",
         joins_with_kubeadm=row.template.bootstrap.kind == KUBEADM.bootstrap_template.name,
         template=template_fingerprint(row.template, row.rollout_after),
         blocked=next((s.blocked for s in sets if s.blocked and s.replicas > s.status_replicas), row.blocked),
