@@ -3,6 +3,7 @@
 import json
 
 from guards.kube.access import ARGO, WORKFLOW, WORKFLOW_TEMPLATE_KIND
+from guards.output.event_log import EventLog
 from guards.parameters import ASKED
 from guards.shared.naming import ENTRYPOINT, LOCK_NAMESPACE, WORKFLOW_TEMPLATE
 from guards.simulator import stored
@@ -43,13 +44,14 @@ class Workflow(WatchedRun):
             self.publish()
 
     def run_pod(self, verb, world):
-        self._journal = world.journal
+        self._events = EventLog()
+        world.journal._keep = self._events.add
         return super().run_pod(verb, world)
 
     def step(self, verb):
         """Add the `events` output, from which `report` takes a failure's remedies."""
         result = super().step(verb)
-        events = {"name": "events", "value": self._journal._events[0].text()}
+        events = {"name": "events", "value": self._events.text()}
         self.nodes[str(len(self.nodes) - 1)]["outputs"]["parameters"].append(events)
         return result
 

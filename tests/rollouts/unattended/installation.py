@@ -76,6 +76,11 @@ class Installation(Argo):
         is_idle = self.runs and self.seconds - self.referee.last_change > 120
         super().requeue(pool, max(seconds, 300) if is_idle else seconds)
 
+    def wait(self, seconds):
+        """Let each poll see several changes, and a run that only waits poll less often."""
+        self.lag = 40 if self.seconds - self.referee.last_change > 120 else 6
+        return super().wait(seconds)
+
     def update_status(self, kind, namespace, body, *, dry_run=False):
         self.poke(self.control_plane)
         return super().update_status(kind, namespace, body, dry_run=dry_run)

@@ -51,7 +51,7 @@ def test_a_commit_survives_a_killed_pod_and_a_management_outage(install):
 def test_a_long_wait_for_a_window_pages_nobody(install):
     site = install("all", windows=CLOSED_WINDOW)
     site.push("cp", "w")
-    site.idle(5 * DAY + 21.5 * HOUR)
+    site.idle(5 * DAY + 21.5 * HOUR, stride=2 * DAY)
     assert not site.removed
     finishes_alone(site)
     assert not site.urgent + site.notices
