@@ -1,0 +1,98 @@
+from dataclasses import replace
+
+import pytest
+
+from guards.core.request_record import Ending, Origin, RequestRecord
+from guards.core.requests.admission import after_admitting, after_declining, declined, overtaken
+from guards.core.requests.continuation import next_run_name
+from guards.parameters import Scope
+from tests.support.core.builders import CP, WORKERS, after
+from tests.support.core.requests import last_run, polled, recorded, seen, submission
+
+EVENT = submission(Origin.TRIGGER, "event")
+NONE, OLDER = RequestRecord(), replace(recorded(), generation=1)
+
+
+def verdict(state=None, record=OLDER, run=EVENT, last=None, **changes):
+    result = declined(polled(state, **{"tcpGeneration": "2", "maxRemediations": "1"} | changes), record, run, last)
+    return result and (result.findings[0].rule if result.exit else result.decision)
+
+
+CASES = {
+    "a new generation": ({}, None),
+    "a new generation with only workers outdated": ({"state": seen("w-1")}, None),
+    "a known generation": ({"record": recorded()}, "superseded"),
+    "its own second preflight": ({"record": recorded(submission=EVENT)}, None),
+    "a person": ({"record": recorded(), "run": submission(name="new")}, None),
+    "an earlier run of its name": ({"last": last_run(workflow="event")}, "superseded"),
+    "its own result": ({"last": last_run(run="event", workflow="event")}, None),
+    "a finished run of the generation": ({"last": last_run(0)}, "superseded"),
+    "a finished run of another": ({"last": last_run(0, generation=1)}, None),
+    "a run without a result": ({"last": last_run()}, None),
+    "a run that yielded to it": ({"last": last_run(0, age=-1)}, None),
+    "a stop after the commit": ({"record": replace(OLDER, stopped_at=after(-60))}, "stopped"),
+    "a stop before the commit": ({"record": replace(OLDER, stopped_at=after(-7200))}, None),
+    "a stop in the queue": ({"record": replace(OLDER, stopped_at=after(1)), "state": seen(age=None)}, "stopped"),
+    "an old commit": ({"state": seen(age=7 * 86400)}, "not-requested"),
+    "a restore": ({"record": replace(OLDER, control_plane_uid="other")}, "not-requested"),
+    "no record": ({"record": NONE}, None),
+    "no record and no time": ({"record": NONE, "state": seen(age=None)}, "not-requested"),
+    "no record and only workers": ({"record": NONE, "state": seen("w-1")}, "not-requested"),
+    "no record and no work": ({"record": NONE, "state": seen("")}, None),
+    "a new cluster": ({"record": NONE, "state": seen("w-1", control_plane_initialized=False)}, None),
+    "a run that only watches": ({"record": NONE, "state": seen("w-1"), "maxRemediations": "0"}, None),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_which_events_are_declined(case):
+    situation, expected = CASES[case]
+    assert verdict(**situation) == expected
+
+
+def test_the_backstops_run_needs_the_state_for_which_it_was_created():
+    run = submission(Origin.BACKSTOP, next_run_name(seen(), recorded()))
+    assert verdict(seen(), recorded(), run) is None
+    for state in (seen(template="b"), seen(generation=3), seen(uid="restored")):
+        assert verdict(state, recorded(), run) == "superseded"
+    for record in (recorded(Ending.STOPPED), recorded(submission=EVENT)):
+        assert verdict(seen(), record, run) == "superseded"
+
+
+@pytest.mark.parametrize("scope", Scope)
+@pytest.mark.parametrize(("changed", "state"), [(CP, seen(generation=3)), (WORKERS, seen(template="b"))])
+def test_a_commit_in_its_scope_overtakes_only_the_backstops_run(scope, changed, state):
+    poll, record = polled(state, workflowUid="earlier"), recorded(None, Origin.BACKSTOP, scope)
+    assert bool(overtaken(poll, record)) == (scope in (Scope.ALL, changed))
+    assert not overtaken(poll, recorded(None, Origin.PERSON, scope))
+    assert not overtaken(polled(state, workflowUid="other"), record)
+
+
+def test_a_declined_event_is_used_up_and_leaves_its_work_to_a_person():
+    poll = polled(tcpGeneration="2")
+    assert after_declining(poll, OLDER, EVENT) == recorded(Ending.FAILED)
+    assert after_declining(poll, replace(OLDER, ending=Ending.STOPPED), EVENT) == recorded(Ending.STOPPED)
+    assert after_declining(poll, recorded(), EVENT) == recorded()
+    assert after_declining(polled(seen(""), tcpGeneration="2"), OLDER, EVENT) == recorded()
+    assert after_declining(poll, OLDER, submission(Origin.BACKSTOP)) == OLDER
+
+
+@pytest.mark.parametrize(
+    ("arguments", "generation"),
+    [
+        ({}, 2), ({"scope": CP}, 2), ({"tcpGeneration": "99"}, 2), ({"tcpGeneration": "1"}, 1),
+        ({"scope": WORKERS}, 1), ({"repair": "true"}, 1), ({"repairMachines": "w-1"}, 1),
+    ],
+)  # fmt: skip
+def test_which_generation_a_run_uses_up(arguments, generation):
+    assert after_admitting(polled(**arguments), OLDER, submission(name="new")).generation == generation
+
+
+def test_a_second_preflight_lifts_no_stop():
+    assert after_admitting(polled(), recorded(Ending.STOPPED), submission()) == recorded(Ending.STOPPED)
+
+
+def test_the_backstops_run_inherits_the_scope_and_the_count_of_fruitless_runs():
+    record = recorded(origin=Origin.BACKSTOP)
+    request = after_admitting(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request
+    assert (request.asked_scope, request.fruitless) == (Scope.ALL, 1)

@@ -1,0 +1,80 @@
+from dataclasses import replace
+
+import pytest
+
+from guards.core.lease_state import LeaseState
+from guards.core.request_record import Ending, Origin
+from guards.core.requests.continuation import after_a_pass, arguments_of_next_run, fruitless_runs, next_run_name
+from guards.core.run_state import RunState
+from guards.parameters import BackstopStarts
+from tests.support.core.builders import CP, NOON, WORKERS, after
+from tests.support.core.requests import polled, recorded, seen
+
+CLOSED = replace(recorded(None), request=None)
+CASES = {
+    "a full Workflow": (seen(), recorded(), "all", "all"),
+    "a lost pod": (seen(), recorded(Ending.LOST_POD), "all", "all"),
+    "a hold": (seen(), recorded(Ending.HOLD), "all", "all"),
+    "a stop": (seen(), recorded(Ending.STOPPED), None, None),
+    "a failure": (seen(), recorded(Ending.FAILED), None, None),
+    "a later commit": (seen(), recorded(Ending.CHANGED), None, "all"),
+    "a repair": (seen(), recorded(is_repair=True), None, None),
+    "a user's Workflow": (seen(), recorded(origin=Origin.OWN_WORKFLOW), None, None),
+    "another Cluster": (seen(uid="other"), recorded(), None, None),
+    "a restored etcd": (seen(restored="it went back"), recorded(), None, None),
+    "already started": (seen(), replace(recorded(), started=next_run_name(seen(), recorded())), None, None),
+    "two fruitless runs": (seen(), recorded(origin=Origin.BACKSTOP, fruitless=1), None, None),
+    "a new control plane": (seen(generation=3), recorded(), None, None),
+    "a new control plane outside the scope": (seen(generation=3), recorded(scope=WORKERS), WORKERS, WORKERS),
+    "new workers": (seen(template="b"), recorded(), CP, "all"),
+    "only new workers": (seen("w-1", template="b"), recorded(), None, "all"),
+    "new workers of a workers' run": (seen(template="b"), recorded(scope=WORKERS), None, None),
+    "workers that a person left out": (seen("w-1"), recorded(Ending.SUCCEEDED, scope=CP), None, None),
+    "no request": (seen(), CLOSED, None, "all"),
+    "a fresh commit": (seen(age=599), CLOSED, None, None),
+    "a machine down": (seen(broken="w-2"), CLOSED, None, None),
+}
+
+
+def next_run(state, record, starts="all", **lease_state):
+    return arguments_of_next_run(polled(state), record, LeaseState(**lease_state), BackstopStarts(starts))
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_scope_of_the_next_run_by_default_and_with_all(case):
+    state, record, *expected = CASES[case]
+    assert [(next_run(state, record, starts) or {}).get("scope") for starts in BackstopStarts] == [None, *expected]
+
+
+def test_only_an_unfinished_run_passes_on_its_limits():
+    assert next_run(seen(), recorded(), "continue")["stuckAfter"] == next_run(seen(), recorded())["stuckAfter"] == "41m"
+    assert next_run(seen(), recorded(Ending.SUCCEEDED)) == {"scope": "all"}
+
+
+def test_a_run_that_saw_a_restore_is_not_followed():
+    progress = RunState(started_at=NOON, restored="it went back")
+    assert not next_run(seen(), recorded(), progress=progress, progress_run="earlier")
+    assert next_run(seen(), recorded(), progress=progress, progress_run="another")
+    assert next_run(seen(), recorded(), progress=replace(progress, restored=""), progress_run="earlier")
+
+
+def test_which_runs_are_fruitless():
+    record = recorded(origin=Origin.BACKSTOP)
+    assert fruitless_runs(seen(), record) == 1
+    assert fruitless_runs(seen(template="b"), recorded(origin=Origin.BACKSTOP, scope=CP)) == 1
+    assert fruitless_runs(seen(template="b"), record) == 0
+    assert fruitless_runs(seen("w-1"), record) == 0
+    assert fruitless_runs(seen(), replace(record, ending=Ending.HOLD)) == 0
+    assert fruitless_runs(seen(), recorded()) == 0
+
+
+def test_a_request_closes_only_once_the_cluster_has_settled():
+    record = recorded(Ending.FAILED)
+    assert after_a_pass(polled(seen("")), record) == CLOSED
+    assert after_a_pass(polled(seen("", age=5)), record) == record
+    assert after_a_pass(polled(seen("", broken="w-1")), record) == record
+
+
+def test_work_waits_from_the_first_pass_that_sees_it():
+    assert after_a_pass(polled(), CLOSED).waiting_since == NOON
+    assert after_a_pass(polled(), replace(CLOSED, waiting_since=after(-9))).waiting_since == after(-9)

@@ -1,0 +1,53 @@
+"""Builders for a Cluster's record of requests. By default, a person's run has left cp-1 and w-1 outdated."""
+
+from dataclasses import replace
+
+from guards.core.lease_state import LastRun
+from guards.core.request_record import Ending, Origin, RequestRecord, RolloutRequest, Submission, specs_of
+from guards.core.rollout.advance import advance
+from guards.core.run_state import RunState
+from guards.parameters import Scope
+from tests.support.core.builders import (
+    CLUSTER,
+    CP,
+    NOON,
+    WORKERS,
+    after,
+    down,
+    machine,
+    old,
+    parameters,
+    pool,
+    snapshot,
+)
+
+
+def seen(outdated="cp-1 w-1", *, broken="", generation=2, template="a", age=3600, restored="", **cluster):
+    """`age` is the seconds since the last commit, or None if that is unknown."""
+    changed_at = None if age is None else after(-age)
+    pools = (pool(CP, generation=generation, changed_at=changed_at), pool(WORKERS, template=template))
+    machines = []
+    for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3"):
+        build = old if name in outdated else machine
+        machines.append(down(name) if name == broken else build(name))
+    return replace(snapshot(*machines, pools=pools, cluster=replace(CLUSTER, **cluster)), restored=restored)
+
+
+def polled(state=None, **changes):
+    return advance(RunState(started_at=NOON), state or seen(), parameters(**changes))
+
+
+def submission(origin=Origin.PERSON, name="earlier", age=0):
+    return Submission(name=name, uid=name, origin=origin, created_at=after(-age), arguments={"stuckAfter": "41m"})
+
+
+def recorded(ending=Ending.FULL, origin=Origin.PERSON, scope=Scope.ALL, **changes):
+    request = RolloutRequest(
+        submission=submission(origin), began_at=NOON, scope=scope, asked_scope=scope, specs=specs_of(seen()), outdated=2
+    )
+    uids = {"cluster_uid": CLUSTER.uid, "control_plane_uid": pool(CP).uid}
+    return RequestRecord(**uids, generation=2, request=replace(request, **changes), ending=ending)
+
+
+def last_run(exit=None, *, run="earlier", workflow="earlier", age=60, generation=2, **changes):
+    return LastRun(run, workflow, {pool(CP).uid: generation}, exit, "it ended", after(-age), **changes)
