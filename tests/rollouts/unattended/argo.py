@@ -43,6 +43,10 @@ class Workflow(WatchedRun):
             self._add(f"{self.name}[0].preflight", "Pod", "preflight", phase="Pending", message="ImagePullBackOff")
             self.publish()
 
+    def _retried(self, verb):
+        """`report` exits with the run's code, for which Argo does not retry it."""
+        return self.step(verb) if verb == "report" else super()._retried(verb)
+
     def run_pod(self, verb, world):
         self._events = EventLog()
         world.journal._keep = self._events.add
@@ -177,11 +181,22 @@ class Argo(Concurrent, Lab):
     def finished(self, run: Workflow) -> None:
         self.after(1, self.reconcile_workflows)
 
-    def create(self, kind, namespace, body):
+    def create(self, kind, namespace, body, *, dry_run=False):
+        assert not dry_run
         if kind.name != WORKFLOW.name:
             return super().create(kind, namespace, body)
         self._enter("create", kind, namespace)
         return self._object(self.add_workflow(body, self.client).record)
+
+    def update(self, kind, namespace, body):
+        if kind.name != WORKFLOW.name:
+            return super().update(kind, namespace, body)
+        (run,) = (run for run in self.unfinished if run.name == body["metadata"]["name"])
+        run.record.annotations, run.record.body["spec"] = body["metadata"]["annotations"], body["spec"]
+        self.touch(run.record)
+        if shutdown := body["spec"].get("shutdown"):
+            self.after(0, run.stop if shutdown == "Stop" else run.terminate)
+        return body
 
     def get(self, kind, namespace, name):
         if (kind.name, namespace, name) != (WORKFLOW_TEMPLATE_KIND.name, "argo", WORKFLOW_TEMPLATE):
@@ -190,11 +205,12 @@ class Argo(Concurrent, Lab):
         values = {"name": "siteValues", "value": json.dumps({"default/homelab": self.settings})}
         arguments = {"parameters": [{"name": knob.name} for knob in ASKED]}
         spec = {"arguments": arguments, "templates": [{"inputs": {"parameters": [values]}}]}
-        return {"kind": kind.name, "metadata": {"namespace": namespace, "name": name}, "spec": spec}
+        metadata = {"namespace": namespace, "name": name}
+        return {"apiVersion": f"{ARGO}/v1alpha1", "kind": kind.name, "metadata": metadata, "spec": spec}
 
     def _permitted(self, verb, group, resource, namespace, name):
-        if self.client != "step" and group == ARGO:
-            return (verb, resource) not in self.revoked
+        if self.client == "person" or (self.client == "backstop" and group == ARGO):
+            return True
         return super()._permitted(verb, group, resource, namespace, name)
 
     def _object(self, record):

@@ -6,16 +6,17 @@ from dataclasses import replace
 from io import StringIO
 from types import SimpleNamespace
 
+from guards.checks.heartbeats import HeartbeatMonitor
 from guards.core.verdict import Finding
 from guards.kube.argo.triggered import run_workflow, triggered_run
-from guards.kube.errors import Conflict
+from guards.kube.errors import Conflict, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
 from guards.runner.backstop import Surroundings, run_backstop
 from guards.shared import naming
-from guards.shared.check_specs import encode
 from guards.shared.remedies import safe
 from guards.simulator.timing import NEVER
+from tests.rollouts.replicated.terminal import Client, Terminal
 from tests.rollouts.unattended.argo import Argo, Workflow
 from tests.rollouts.unattended.judge import RequestJudge
 from tests.support.rollouts.harness import LEASE
@@ -30,6 +31,8 @@ SETTINGS = {
 
 class Installation(Argo):
     """It starts with three control-plane machines and two workers, and with the Sensor's first run finished."""
+
+    reads = Client.reads
 
     def __init__(self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, **settings):
         """`starts` is the backstop's parameter, or None without a backstop."""
@@ -171,6 +174,19 @@ class Installation(Argo):
         body = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": metadata, "spec": spec}
         return self.add_workflow(body, "person")
 
+    def stop(self, flags: str = "") -> str:
+        """Run the real `capi-rollout stop`, and return its output."""
+        terminal = Terminal(self)
+        terminal.client, self.client = self, "person"
+        try:
+            output = terminal.run(f"capi-rollout stop --cluster homelab {flags}")
+        finally:
+            self.client = "step"
+        self.note(f"stop {flags}: {output}")
+        if output.exit == 0:
+            self.referee.stopped()
+        return output.text
+
     def lift_hold(self) -> None:
         self.note("hold lifted")
         self.cluster.annotations.pop(naming.HOLD_ANNOTATION, None)
@@ -191,11 +207,20 @@ class Installation(Argo):
         renew = safe("renew it", "talosctl config new")
         self.expiries.append(Finding("credential", f"the {key} credential expires soon", remedies=(renew,), key=key))
 
-    def disconnect(self) -> None:
-        """Make later runs wait for a check that needs access to the workload cluster."""
-        self.is_connected = False
-        self.check(lambda: self.is_connected)
-        self.settings["checks"] = encode([*self.checks])
+    def heartbeats_of_a_new_pod(self):
+        """Model only the loss of access to the workload cluster. Otherwise a run needs no heartbeats."""
+
+        def list_leases():
+            raise Unreachable("https://workload:6443: certificate signed by unknown authority")
+
+        def latest():
+            if self.is_connected:
+                return None
+            monitor.refresh()
+            return monitor.latest
+
+        monitor = HeartbeatMonitor(list_leases, self, lambda: None)
+        return latest
 
     def forget_requests(self) -> None:
         """Leave the Lease as a release without the record would have."""

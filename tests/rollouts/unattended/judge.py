@@ -10,13 +10,14 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 
+from guards.shared.naming import STOP_AFTER_MACHINE
 from tests.support.rollouts.lab import DAY, HOUR
 
 STOPS = ("stop", "terminate", "delete")
 ACCIDENTS = ("lost-pod", "full")
 OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope"}
 """A request has the specs of its scope only, so a continuation can narrow that, but not widen it."""
-OF_THE_TEMPLATE = {"checks", "windows", "deadline"}
+OF_THE_TEMPLATE = {"windows", "deadline"}
 
 
 @dataclass
@@ -59,6 +60,12 @@ class RequestJudge:
             self._rotations += self.request is None or not self.request.may_continue
         self.new_changes.add("cp")
 
+    def stopped(self) -> None:
+        """`stop` withdraws all that was asked for, except by a person's queued run."""
+        self._check_grants()
+        self.request, self.is_stopped, self.has_new_commit = None, True, False
+        self.allowed.clear()
+
     def forgot(self) -> None:
         self.request = None
         self.has_new_commit |= self.site.seconds - self._committed_at < DAY
@@ -68,6 +75,8 @@ class RequestJudge:
         self.allowed[run.name] = {}
         if run.creator == "backstop":
             assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
+        if run.record.annotations.get(STOP_AFTER_MACHINE) == run.name:
+            return
         if self._is_new_request(run):
             self.request, self.is_stopped = Request(run, specs), False
             self.allowed[run.name] = specs
@@ -100,6 +109,8 @@ class RequestJudge:
     def ended(self, run) -> None:
         self._check_grants()
         if self.allowed.pop(run.name, None) and self.request:
+            if run is not self.request.run and run.sentence.startswith("superseded"):
+                return  # a continuation that did not begin leaves the request as it was
             was_held = run.exit == 3 and "[hold]" in run.sentence
             self.request.may_continue = run.ending in ACCIDENTS or was_held
             self.is_stopped = run.ending in STOPS

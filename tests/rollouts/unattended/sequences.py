@@ -37,7 +37,7 @@ class Sequence:
         """Apply `action` to the active run, after a commit if there is none."""
         if self.site.active is None:
             self.commit()
-        self.site.live(self.pick((2, 15, 40, 70, 100)))
+        self.site.live(self.pick((2, 15, 40, 70, 150)))
         if self.site.active and not self.site.active.ending:
             action(self.site.active)
 
@@ -157,7 +157,7 @@ class Sequence:
 
     @event
     def rotated_workload_ca(self):
-        self.site.disconnect()
+        self.site.is_connected = False
         self.commit()
         self.for_a_while()
         self.site.is_connected = True
@@ -183,6 +183,10 @@ class Sequence:
     @event
     def stop(self):
         self.interrupt(lambda run: self.pick((run.stop, run.stop, run.terminate, run.delete))())
+
+    @event
+    def stop_command(self):
+        self.interrupt(lambda _: self.site.stop(self.pick(("", "--after-machine"))))
 
     @event
     def submit(self):

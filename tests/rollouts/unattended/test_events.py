@@ -218,7 +218,7 @@ def test_an_expiring_credential_is_announced_daily(install):
 
 def test_lost_access_to_the_workload_cluster(install):
     site = install()
-    site.disconnect()
+    site.is_connected = False
     site.push("cp", "w")
     site.live()
     assert site.urgent
