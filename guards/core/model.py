@@ -324,7 +324,7 @@ class Pool:
     rotates_before: timedelta = timedelta(0)
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""
     changed_at: datetime | None = field(default=None, compare=False)
-    """The latest time at which the spec may have changed. None if unknown. For messages only."""
+    """The latest time at which the spec may have changed. None if unknown."""
     pending_template: str = ""
     """What `template` becomes with the version of the `pending` upgrade. Empty if none is pending."""
 

@@ -3,18 +3,18 @@
 import copy
 from contextlib import suppress
 from dataclasses import replace
+from datetime import timedelta
 from io import StringIO
 from types import SimpleNamespace
 
 from guards.checks.heartbeats import HeartbeatMonitor
-from guards.core.verdict import Finding
+from guards.core.requests.expiries import ExpiryDates, expiring
 from guards.kube.argo.triggered import run_workflow, triggered_run
 from guards.kube.errors import Conflict, Unreachable
 from guards.output.journal import Journal
 from guards.parameters import BackstopParameters
 from guards.runner.backstop import Surroundings, run_backstop
 from guards.shared import naming
-from guards.shared.remedies import safe
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.terminal import Client, Terminal
 from tests.rollouts.unattended.argo import Argo, Workflow
@@ -37,7 +37,7 @@ class Installation(Argo):
     def __init__(self, starts: str | None = "continue", *, provider="talos", has_trigger=True, seed=0, **settings):
         """`starts` is the backstop's parameter, or None without a backstop."""
         self.starts, self.has_trigger = starts, has_trigger
-        self.unbootable, self.expiries, self.pings = set(), [], []
+        self.unbootable, self.expiries, self.pings = set(), {}, []
         self.runs = []
         self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
         settings = SETTINGS | {"controlPlaneProvider": provider} | settings
@@ -82,6 +82,8 @@ class Installation(Argo):
     def wait(self, seconds):
         """Let each poll see several changes, and a run that only waits poll less often."""
         self.lag = 40 if self.seconds - self.referee.last_change > 120 else 6
+        if not self.is_connected:
+            self.lag = 0  # the run pages after 55 minutes, which leaves no time for late polls
         return super().wait(seconds)
 
     def update_status(self, kind, namespace, body, *, dry_run=False):
@@ -105,7 +107,7 @@ class Installation(Argo):
         )  # fmt: skip
         surroundings = Surroundings(
             receiver=lambda _: self.receiver,
-            expiries=lambda _: self.expiries,
+            expiries=lambda poll: expiring(ExpiryDates(self.expiries), poll.parameters, poll.now),
             ping=lambda: self.pings.append(self.seconds),
         )
         log, self.client = StringIO(), "backstop"
@@ -202,10 +204,9 @@ class Installation(Argo):
         self.referee.rotated()
         self.look_again()
 
-    def expire_soon(self, key: str = "talos") -> None:
+    def expire_soon(self) -> None:
         self.note("expiry")
-        renew = safe("renew it", "talosctl config new")
-        self.expiries.append(Finding("credential", f"the {key} credential expires soon", remedies=(renew,), key=key))
+        self.expiries["talosconfig"] = self.now() + timedelta(days=13)
 
     def heartbeats_of_a_new_pod(self):
         """Model only the loss of access to the workload cluster. Otherwise a run needs no heartbeats."""

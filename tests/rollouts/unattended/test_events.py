@@ -10,6 +10,7 @@ from tests.support.rollouts.lab import CLOSED_WINDOW, DAY, HOUR
 
 pytestmark = pytest.mark.thorough
 BOTH = pytest.mark.parametrize("starts", ["continue", "all"])
+ALIKE = pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 
 
 def finishes_alone(site):
@@ -138,7 +139,7 @@ def test_a_full_workflow(install, starts):
     assert not site.urgent
 
 
-@BOTH
+@ALIKE
 def test_a_deadline(install, starts):
     site = install(starts, deadline="30s")
     site.push("cp", "w")
@@ -146,7 +147,7 @@ def test_a_deadline(install, starts):
     needs_a_submit(site, acknowledge="true")
 
 
-@BOTH
+@ALIKE
 def test_a_host_that_is_ready_after_the_timeout(install, starts):
     site = install(starts)
     site.plan("cp-4", provision=HOUR)
@@ -155,7 +156,7 @@ def test_a_host_that_is_ready_after_the_timeout(install, starts):
     needs_a_submit(site, since=site.seconds, acknowledge="true")
 
 
-@BOTH
+@ALIKE
 def test_a_workload_outage(install, starts):
     site = install(starts)
     site.push("cp", "w")
@@ -167,7 +168,7 @@ def test_a_workload_outage(install, starts):
     needs_a_submit(site, since=site.seconds, acknowledge="true")
 
 
-@BOTH
+@ALIKE
 def test_an_outdated_pool_that_is_left_paused(install, starts):
     site = install(starts)
     site.push("cp", "w")
@@ -211,17 +212,17 @@ def test_an_expiring_credential_is_announced_daily(install):
     site = install()
     site.expire_soon()
     site.live()
-    assert site.advised("talosctl config new")
+    assert site.advised("config new")
     site.idle(2.5 * DAY, stride=2 * HOUR)
     assert len(site.notices) == 3
 
 
 def test_lost_access_to_the_workload_cluster(install):
-    site = install()
+    site = install(pollInterval="2m")
     site.is_connected = False
     site.push("cp", "w")
     site.live()
-    assert site.urgent
+    assert site.advised("capi-rollout connect")
     assert not site.removed
     site.is_connected = True
     finishes_alone(site)

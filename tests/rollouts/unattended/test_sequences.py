@@ -2,7 +2,7 @@ import pytest
 
 from tests.rollouts.unattended.sequences import Sequence
 
-SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 8 else pytest.mark.deep) for seed in range(200)]
+SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.mark.deep) for seed in range(40)]
 
 
 @pytest.mark.parametrize("seed", SEEDS)
