@@ -7,7 +7,8 @@ from datetime import timedelta
 from io import StringIO
 from types import SimpleNamespace
 
-from guards.checks.heartbeats import HeartbeatMonitor
+from guards.checks.heartbeats import HeartbeatMonitor, read_lease
+from guards.core.heartbeats import INTERVAL
 from guards.core.requests.expiries import ExpiryDates, expiring
 from guards.kube.argo.triggered import run_workflow, triggered_run
 from guards.kube.errors import Conflict, Unreachable
@@ -19,6 +20,7 @@ from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.terminal import Client, Terminal
 from tests.rollouts.unattended.argo import Argo, Workflow
 from tests.rollouts.unattended.judge import RequestJudge
+from tests.support.rollouts import kubelets
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import HOUR
 
@@ -38,7 +40,7 @@ class Installation(Argo):
         """`starts` is the backstop's parameter, or None without a backstop."""
         self.starts, self.has_trigger = starts, has_trigger
         self.unbootable, self.expiries, self.pings = set(), {}, []
-        self.runs = []
+        self.runs, self.listeners = [], []
         self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
         settings = SETTINGS | {"controlPlaneProvider": provider} | settings
         super().__init__(
@@ -82,7 +84,7 @@ class Installation(Argo):
     def wait(self, seconds):
         """Let each poll see several changes, and a run that only waits poll less often."""
         self.lag = 40 if self.seconds - self.referee.last_change > 120 else 6
-        if not self.is_connected:
+        if self.active in self.listeners:
             self.lag = 0  # the run pages after 55 minutes, which leaves no time for late polls
         return super().wait(seconds)
 
@@ -209,19 +211,27 @@ class Installation(Argo):
         self.expiries["talosconfig"] = self.now() + timedelta(days=13)
 
     def heartbeats_of_a_new_pod(self):
-        """Model only the loss of access to the workload cluster. Otherwise a run needs no heartbeats."""
+        """Heartbeats cost time, so only a run that has met a loss of access reads them."""
+        if not self.is_connected:
+            self.listeners.append(self.active)
+        if self.active not in self.listeners:
+            return lambda: None
+        monitor = HeartbeatMonitor(self._node_leases, self, lambda: self.changed.add("Machine"))
+        run = self.active
 
-        def list_leases():
+        def tick() -> None:
+            if run.finished_at is None:
+                monitor.refresh()
+                self.after(INTERVAL.total_seconds(), tick)
+
+        tick()
+        return lambda: monitor.latest
+
+    def _node_leases(self):
+        if not self.is_connected:
             raise Unreachable("https://workload:6443: certificate signed by unknown authority")
-
-        def latest():
-            if self.is_connected:
-                return None
-            monitor.refresh()
-            return monitor.latest
-
-        monitor = HeartbeatMonitor(list_leases, self, lambda: None)
-        return latest
+        now, nodes = self.now(), [machine.node for machine in self.machines() if machine.node]
+        return [read_lease(kubelets.lease(node.name, f"{now:%FT%T.%fZ}", f"{now:%FT%TZ}"), now) for node in nodes]
 
     def forget_requests(self) -> None:
         """Leave the Lease as a release without the record would have."""
