@@ -1,7 +1,13 @@
-"""Kubernetes label selectors."""
+"""Label selectors, in the dialects of Kubernetes and of Metal3."""
 
-from collections.abc import Mapping
+import re
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+
+OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist")
+HOST_OPERATORS = ("=", "==", "!=", "in", "notin", "exists", "!", "gt", "lt")
+"""The operators of Metal3's `hostSelector`, in lower case."""
+_INTEGER = re.compile(r"[-+]?[0-9]{1,18}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,21 +24,46 @@ class Selector:
     def matches(self, labels: Mapping[str, str]) -> bool:
         if any(labels.get(key) != value for key, value in self.labels.items()):
             return False
-        return all(_holds(labels, *expression) for expression in self.expressions)
+        for key, operator, values in self.expressions:
+            if operator in OPERATORS and not meets_expression(labels.get(key), operator, values):
+                return False
+        return True
 
     def may_overlap(self, other: "Selector") -> bool:
         """Return whether both selectors could match the same object, judging by `matchLabels` only."""
         return all(other.labels.get(key, value) == value for key, value in self.labels.items())
 
 
-def _holds(labels: Mapping[str, str], key: str, operator: str, values: tuple[str, ...]) -> bool:
+def meets_expression(value: str | None, operator: str, values: Collection[str]) -> bool:
+    """Return whether a label's value, or None without the label, satisfies one item of `matchExpressions`.
+
+    Nothing satisfies an unknown operator.
+    """
     match operator:
         case "In":
-            return labels.get(key) in values
+            return value in values
         case "NotIn":
-            return labels.get(key) not in values
+            return value not in values
         case "Exists":
-            return key in labels
+            return value is not None
         case "DoesNotExist":
-            return key not in labels
-    return True
+            return value is None
+    return False
+
+
+def meets_requirement(value: str | None, operator: str, values: tuple[str, ...]) -> bool:
+    """Return whether a label value satisfies one hostSelector requirement.
+
+    As in Metal3, an invalid requirement matches no host. For example, Metal3 does not accept the operator
+    `DoesNotExist`.
+    """
+    match operator, values:
+        case ("=" | "==", [_]) | ("in", [_, *_]):
+            return value in values
+        case ("!=", [_]) | ("notin", [_, *_]):
+            return value not in values
+        case ("exists" | "!", []):
+            return (value is None) == (operator == "!")
+        case ("gt" | "lt", [limit]) if value and _INTEGER.fullmatch(value) and _INTEGER.fullmatch(limit):
+            return int(value) > int(limit) if operator == "gt" else int(value) < int(limit)
+    return False

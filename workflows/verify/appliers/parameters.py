@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sized
 from functools import partial
 from typing import Any
 
+from guards.shared.labels import OPERATORS, meets_expression
 from workflows.verify.appliers.context import Context
 from workflows.yamls.located import Node, Place
 from workflows.yamls.reading import TooMany
@@ -36,14 +37,16 @@ def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
 
 def _selects(selector: Node, values: Values) -> bool:
     """Return whether the values match the generator's label selector."""
-    wanted = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
-    wanted += [(e.text("key"), e.text("operator"), e.items("values")) for e in selector.items("matchExpressions")]
-    return all(_holds(_at(values, key), operator, [node.value for node in among]) for key, operator, among in wanted)
-
-
-def _holds(seen: Any, operator: str, among: list[Any]) -> bool:
-    has = seen is not None and (operator in ("Exists", "DoesNotExist") or _text(seen) in among)
-    return has is (operator in ("Exists", "In"))
+    expressions = [(key, "In", [node]) for key, node in selector.entries("matchLabels").items()]
+    for entry in selector.items("matchExpressions"):
+        expressions.append((entry.text("key"), entry.text("operator"), entry.items("values")))
+    for key, operator, nodes in expressions:
+        value = _at(values, key)
+        label = None if value is None else _text(value)
+        listed = [node.value for node in nodes if node.value is not None]
+        if not meets_expression(label, operator if operator in OPERATORS else "NotIn", listed):
+            return False
+    return True
 
 
 def _generated(generator: Node, known: Values, context: Context) -> list[Values]:

@@ -6,6 +6,7 @@ from typing import Any
 
 from guards.core.gate.machines.versions import numbers
 from guards.kube.capi.rows import deployment_strategy_path
+from guards.shared.labels import meets_expression
 from guards.shared.naming import CLUSTER_LABEL, SKIP_CHECKS
 from workflows.verify.edits import kubeadm, schema
 from workflows.verify.edits.effect import expiry_days
@@ -238,7 +239,7 @@ def _of_machine_deployment(item: Object) -> Iterator[Objection]:
                 ("spec", "selector", "matchExpressions", number), "has an operator that does not fit its values"
             )
         elif key != CLUSTER_LABEL:
-            matches.append((labels.get(key) in values if values else key in labels) == (operator in ("In", "Exists")))
+            matches.append(meets_expression(labels.get(key), operator, values))
     if not all(matches):
         yield Objection(_LABELS, "must match spec.selector")
 

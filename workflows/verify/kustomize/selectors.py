@@ -1,8 +1,8 @@
 """Match objects against the `target:` of a kustomize patch."""
 
 import re
-from typing import Any
 
+from guards.shared.labels import meets_requirement
 from workflows.verify.kustomize.merge import NoFit
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
@@ -84,12 +84,10 @@ def _holds(selector: str, term: str, labels: dict[str, Node]) -> bool:
     match = _TERM.fullmatch(term)
     if match is None:
         raise NoFit(f"selector {selector!r} is not valid")
-    if match["no"]:
-        return match["absent"] not in labels
-    key = match["key"]
-    seen: Any = str(labels[key].value) if key in labels else None
+    key = match["absent"] or match["key"]
+    label = str(labels[key].value) if key in labels else None
     if match["sign"]:
-        return bool((seen == match["value"]) is (match["sign"] != "!="))
+        return meets_requirement(label, match["sign"], (match["value"],))
     if match["set"]:
-        return (seen in [each.strip() for each in match["values"].split(",")]) is (match["set"] == "in")
-    return key in labels
+        return meets_requirement(label, match["set"], tuple(value.strip() for value in match["values"].split(",")))
+    return meets_requirement(label, match["no"] or "exists", ())
