@@ -106,6 +106,17 @@ def test_only_the_hosts_that_a_pool_selects_count(first: str, last: str, code: i
     assert ("can hold 5 of the 6 machines" in found.insights[0].what) == bool(code)
 
 
+@pytest.mark.parametrize(
+    ("operator", "limit", "spare", "code"),
+    [("gt", "8", "8", 3), ("Lt", "32", "32", 3), ("gt", "8", "9", 0), ("near", "8", "4", 0)],
+)
+def test_host_selector_compares_numbers(operator: str, limit: str, spare: str, code: int, tmp_path: Path) -> None:
+    path = "spec", "template", "spec", "hostSelector"
+    selector = {"matchExpressions": [{"key": "role", "operator": operator, "values": [limit]}]}
+    before = [put(item, path, selector) if "Metal3" in item["kind"] else item for item in selected(spare, *["16"] * 6)]
+    assert metal(tmp_path, before, before[:-1]).exit == code
+
+
 @pytest.mark.parametrize(("others", "expected"), [(5, ["warning"]), (6, [])])
 def test_new_label_that_leaves_too_few_hosts_is_a_warning(others: int, expected: list, tmp_path: Path) -> None:
     found = metal(tmp_path, selected("lab", *["lab"] * others), selected("spare", *["lab"] * others))

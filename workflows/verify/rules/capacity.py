@@ -5,6 +5,8 @@ from typing import NamedTuple
 
 from guards.core.wording import few, plural
 from guards.kube.access import CLUSTER
+from guards.shared.labels import HOST_OPERATORS, meets_requirement
+from workflows.verify.edits.values import is_open
 from workflows.verify.objects import HOSTS, Object, same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.losses import is_same_cluster
@@ -22,15 +24,16 @@ class Pool(NamedTuple):
         selector = self.template.root.at(*TEMPLATE, "hostSelector") if self.template else None
         if selector is None:
             return True
-        wanted = [(key, "in", [node]) for key, node in selector.entries("matchLabels").items()]
-        for each in selector.items("matchExpressions"):
-            wanted.append((each.text("key"), each.text("operator").lower(), list(each.items("values"))))
+        requirements = [(key, "in", [node]) for key, node in selector.entries("matchLabels").items()]
+        for entry in selector.items("matchExpressions"):
+            requirements.append((entry.text("key"), entry.text("operator").lower(), entry.items("values")))
         labels = host.root.entries("metadata", "labels")
-        for key, operator, values in wanted:
-            has = key in labels
-            is_among = has and labels[key].text() in [each.text() for each in values]
-            results = dict.fromkeys(("in", "=", "=="), is_among) | dict.fromkeys(("notin", "!="), not is_among)
-            if not (results | {"exists": has, "!": not has}).get(operator, True):
+        for key, operator, nodes in requirements:
+            label = labels[key].text() if key in labels else None
+            values = tuple(node.text() for node in nodes)
+            if operator in ("gt", "lt") and any(map(is_open, (label, *values))):
+                continue  # a variable may stand for any number
+            if operator in HOST_OPERATORS and not meets_requirement(label, operator, values):
                 return False
         return True
 
