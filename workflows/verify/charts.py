@@ -27,6 +27,10 @@ NOT_VERIFIED = "objects are not verified; `--helm` does it with helm on PATH"
 _PARTS = re.compile(r"templates|charts|crds|files|ci|tests|Chart\.yaml|values.*")
 """Names of files and folders that belong to a chart, by Helm's rules or by convention."""
 _ASKS_THE_CLUSTER = re.compile(r"\blookup\s+[\"$.(]|\.Capabilities\b|\.Release\.(IsUpgrade|IsInstall|Revision)\b")
+_VARYING_CALL = re.compile(r"(?<![\w.$])(now|ago|date|dateInZone|htmlDate|randInt|shuffle)\b")
+"""Functions that can agree in two renderings here, and differ in the next. Random text shows as a change anyway."""
+_NOT_CODE = re.compile(r'^[-\s]*/\*.*|"[^"]*"', re.DOTALL)
+"""A comment or a string in a template action."""
 _SOURCE = re.compile(r"^# Source: [^/\n]+/(.*)$", re.MULTILINE)
 
 
@@ -95,7 +99,7 @@ class Charts:
             build.partial = True
             return build
         try:
-            text, build.asks_the_cluster = self._rendered(self._helm, folder, release)
+            text, build.depends_on = self._rendered(self._helm, folder, release)
             _take(build, folder, text, place)
         except NotRendered as error:
             build.problems.append(_not_rendered(folder, release, place, str(error)))
@@ -115,8 +119,8 @@ class Charts:
         unread = warning("unread", place.path, place, text, next=command)
         return [Build(folders[0], problems=[unread], partial=True, is_chart=True)]
 
-    def _rendered(self, helm: str, folder: str, release: Release | None) -> tuple[str, bool]:
-        """Return the output of `helm template`, and whether it depends on the cluster. Raises NotRendered."""
+    def _rendered(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
+        """Return the output of `helm template`, and what else than the tree it depends on. Raises NotRendered."""
         if link := self._leads_out(folder):
             raise NotRendered(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
@@ -138,14 +142,14 @@ class Charts:
                 )
             except subprocess.TimeoutExpired as error:
                 raise NotRendered(f"it takes longer than {SECONDS} s") from error
-            asks_the_cluster = any(map(_ASKS_THE_CLUSTER.search, _templates(folder)))
+            depends_on = _outside_input(folder, release)
         if done.returncode:
             lines = done.stderr.strip().splitlines() or [f"exit code {done.returncode}"]
             message = next((line for line in lines if line.startswith("Error: ")), lines[-1])
             raise NotRendered(message.removeprefix("Error: "))
         if len(done.stdout) > MOST:
             raise NotRendered("its output exceeds the size limit")
-        return done.stdout, asks_the_cluster
+        return done.stdout, depends_on
 
     def _leads_out(self, folder: str) -> str | None:
         """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
@@ -160,12 +164,29 @@ class Charts:
         return None
 
 
-def _templates(folder: str) -> Iterator[str]:
-    """Yield the text of each template of a chart on disk, and of its unpacked subcharts."""
-    for at, _, names in os.walk(folder):
-        for name in names if "templates" in os.path.relpath(at, folder).split(os.sep) else ():
-            with suppress(Unreadable):
-                yield Worktree().text(f"{at}/{name}") or ""
+def _outside_input(folder: str, release: Release | None) -> str:
+    """Name what can make the chart render differently when it is deployed. Empty if nothing can."""
+    texts = list(_templates_and_values(folder))
+    if release:  # `tpl` renders a value as a template
+        texts += [*release.values, *release.settings]
+    for text in texts:
+        for rest in text.split("{{")[1:]:
+            if _ASKS_THE_CLUSTER.search(rest):
+                return "the cluster"
+            action = rest.partition("}}")[0]
+            if _VARYING_CALL.search(_NOT_CODE.sub("", action)):
+                return "the time or on chance"
+    return ""
+
+
+def _templates_and_values(folder: str) -> Iterator[str]:
+    """Yield the text of the templates and default values of a chart on disk, and of its unpacked subcharts."""
+    for parent, _, names in os.walk(folder):
+        has_templates = "templates" in os.path.relpath(parent, folder).split(os.sep)
+        for name in names:
+            if has_templates or name == "values.yaml":
+                with suppress(Unreadable):
+                    yield Worktree().text(f"{parent}/{name}") or ""
 
 
 def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:

@@ -408,3 +408,20 @@ def test_rendered_chart_is_understood_unless_helm_sees_less_than_the_applier(
 ) -> None:
     written(committed(written(tmp_path, CHART | more)), after)
     assert statuses(of_files(read(str(tmp_path), "HEAD", tool("helm")))) == dict.fromkeys(after, status)
+
+
+@pytest.mark.parametrize(
+    ("action", "values", "status"),
+    [
+        ('now | date "20060102"', "a: 1", "unread"),
+        ("(now).Year", "a: 1", "unread"),
+        ("randInt 0 2", "a: 1", "unread"),
+        ('tpl (.Values.a | default "") .', "a: '{{ now.Year }}'", "unread"),
+        ('.Values.date | default "now"', "a: now", "understood"),
+        ("/* for now */", "a: 1", "understood"),
+    ],
+)
+def test_chart_that_reads_the_clock_gets_no_all_clear(action, values, status, tool, tmp_path) -> None:
+    committed(written(tmp_path, CHART | {"chart/templates/a.yaml": "# {{" + action + "}}\n"}))
+    written(tmp_path, {"chart/values.yaml": values})
+    assert statuses(of_files(read(str(tmp_path), "HEAD", tool("helm")))) == {"chart/values.yaml": status}

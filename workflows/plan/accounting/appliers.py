@@ -83,7 +83,7 @@ def _of_chart(tree: Tree, applier: Applier, build: Build) -> str:
         return "nothing in this tree shows the values of the chart"
     if any("fileParameters" in path for path, _ in leaves(applier.by.root)):
         return "fileParameters are not rendered"
-    return "the output of the chart depends on the cluster" if build.asks_the_cluster else ""
+    return f"the output of the chart depends on {build.depends_on}" if build.depends_on else ""
 
 
 def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:

@@ -36,8 +36,8 @@ class Build:
     """Whether the objects come from the real kustomize, which follows every feature."""
     is_chart: bool = False
     """Whether the folder is a Helm chart, which may read any of its files."""
-    asks_the_cluster: bool = False
-    """Whether a template of the chart depends on the cluster, so that it may render differently there."""
+    depends_on: str = ""
+    """What can make the chart render differently when it is deployed, such as "the cluster". Empty if nothing can."""
     by_plugin: bool = False
     """Whether an Argo CD plugin makes the objects, in which case `objects` are only what the folder contains."""
     values: set[str] = field(default_factory=set)
