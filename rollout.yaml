@@ -42,7 +42,7 @@ clusters:
           - machine:
               sysctls:
                 vm.nr_hugepages: "1024"
-    # workerOrder: [homelab-workers]  # rollout order of the MachineDeployments; default: as listed above
+    # workerOrder: [homelab-workers]  # default: the workers above that have replicas, then the others by name
     infrastructure:            # Sidero Metal
       group: infrastructure.cluster.x-k8s.io
       version: v1alpha3

@@ -42,6 +42,7 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
                 undo = "If you did not intend that, correct the config file and export again."
                 yield f"{effect.format(names)} {undo} Unless your GitOps tool prunes: {delete}"
     yield from _unknown_workers(site)
+    yield from _unexpected_order(site)
     yield from _misspelt_exemptions(site)
     yield from settings_without_effect(site)
     yield from contradicted_storage(site)
@@ -73,6 +74,22 @@ def _unknown_workers(site: Site) -> Iterator[str]:
             if name not in known and (lists_pools or did_you_mean(name, known)):
                 where = f"workerOrder of {cluster.namespace}/{cluster.name}"
                 yield f"{where}: {name} is not listed in its workers{did_you_mean(name, known)}"
+
+
+def _unexpected_order(site: Site) -> Iterator[str]:
+    """Yield a note if pools do not roll out as `workers` lists them. Only entries with `replicas` set the order."""
+    for cluster in site.enforced:
+        if cluster.worker_order:
+            continue
+        pools = [pool for pool in cluster.workers if pool.name not in cluster.exempt.machine_deployments]
+        listed = [pool.name for pool in pools]
+        order = [pool.name for pool in pools if pool.replicas]
+        order += sorted(pool.name for pool in pools if not pool.replicas)
+        if order != listed:
+            yield (
+                f"the workers of {cluster.namespace}/{cluster.name} roll out in the order {', '.join(order)}; "
+                f"for the listed order, set workerOrder: [{', '.join(listed)}]"
+            )
 
 
 def _misspelt_exemptions(site: Site) -> Iterator[str]:

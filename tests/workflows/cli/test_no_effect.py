@@ -74,6 +74,16 @@ def test_export_reports_a_worker_order_in_watch_mode(warnings):
 
 
 @pytest.mark.parametrize(
+    ("names", "keys", "warns"),
+    [("web db", {}, True), ("db web", {}, False), ("web db", {"workerOrder": ["db"]}, False)],
+)
+def test_export_warns_if_workers_do_not_roll_out_as_listed(warnings, names, keys, warns):
+    workers = [{"name": name, "soak": "1m"} for name in names.split()]
+    text = warnings("export", {"workers": workers, **keys}, enforce=True)
+    assert (f"workerOrder: [{', '.join(names.split())}]" in text) is warns
+
+
+@pytest.mark.parametrize(
     ("driver", "data", "warns"),
     [
         ("driver.longhorn.io", "external", True),
