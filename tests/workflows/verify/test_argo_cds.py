@@ -157,3 +157,26 @@ def test_verify_uses_the_nearest_argocd_cm_file_for_a_folder_that_no_application
 ) -> None:
     files = {"a/x.yaml": CLUSTER, "a/cm.yaml": RIGHT, "b/cm.yaml": MISSING.replace(", namespace: argocd", "")}
     assert at(tmp_path, files) == set()
+
+
+BARE_PATCH = "data:" + RIGHT.partition("\ndata:")[2]
+VALUES = BARE_PATCH.replace("data:", "configs:\n cm:")
+
+
+@pytest.mark.parametrize(
+    ("kustomization", "unused"),
+    [(LIST, BARE_PATCH), (PATCH, BARE_PATCH), (LIST, VALUES), (LIST, OPERATOR)],
+    ids=["patch", "remote-base", "values", "operator"],
+)
+def test_unused_file_does_not_complete_an_argocd_cm_from_git(kustomization: str, unused: str, tmp_path: Path) -> None:
+    files = {"lab/x.yaml": CLUSTER, "argocd/cm.yaml": MISSING, "argocd/kustomization.yaml": kustomization}
+    assert at(tmp_path, files | {"unused/health.yaml": unused}) == set(), "all may be applied by hand"
+    assert at(tmp_path, {"by.yaml": application() + application("argocd", "path: argocd")}) == {"argocd/cm.yaml"}
+    assert all(finding.next.endswith("argocd/cm.yaml") for finding in ruled(tmp_path, {}, health))
+
+
+def test_values_of_an_unrendered_chart_may_complete_argocd_cm(tmp_path: Path) -> None:
+    chart = "helmCharts: [{name: argo-cd, valuesFile: values.yaml}]\npatches: [{path: cm.yaml}]\n"
+    files = {"lab/x.yaml": CLUSTER, "argocd/cm.yaml": MISSING, "argocd/kustomization.yaml": chart}
+    files |= {"argocd/values.yaml": VALUES, "by.yaml": application() + application("argocd", "path: argocd")}
+    assert at(tmp_path, files) == set()

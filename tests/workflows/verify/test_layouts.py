@@ -69,6 +69,8 @@ def test_each_example_repository_has_a_broken_variant_for_every_verify_rule(name
 
 EDIT = "${EDITOR:-vi} +"
 VERIFY = "built=$(mktemp -d) && "
+SELF_MANAGED = {"applicationset", "monorepo", "single", "sources", "topology"}
+"""The layouts in which Argo CD applies its own argocd-cm, so that a sync could undo a patch by kubectl."""
 NEXT = {
     "build": ("kustomize build ", EDIT),
     "health-override": "kubectl -n argocd patch configmap argocd-cm --patch-file ",
@@ -113,6 +115,8 @@ def test_each_deliberately_broken_example_repository_is_reported_at_the_broken_l
     assert [each.text for each in mine if "None" in each.text] == []
     new = [each for each in mine if (rule, each.place.path, each.place.line) not in layout.known]
     command = next((NEXT[key] for key in (twin, rule) if key in NEXT), EDIT)
+    if rule == "health-override" and name in SELF_MANAGED:
+        command = EDIT
     assert [each.next for each in new if not each.next.startswith(command)] == []
     levels = {str(each.level) for each in new if not each.text.endswith(NOBODY)}
     assert levels <= {"warning" if twin in WARNINGS else "error"} or rule == "not-yaml"

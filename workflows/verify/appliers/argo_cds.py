@@ -61,6 +61,7 @@ class ArgoCds:
     """The Argo CD instances that a GitOps repository configures."""
 
     def __init__(self, appliers: list[Applier], documents: list[Node], written: list[Object]) -> None:
+        self._appliers = appliers
         self._found: dict[tuple[ArgoCd | None, str], list[Node]] = {}
         patches = [*filter(_is_config, written)]
         self.known = [ArgoCd(each, item) for each in appliers for item in _configs(each, patches)]
@@ -90,10 +91,32 @@ class ArgoCds:
             if one is None:
                 found = settings_of(self._documents, key)
             else:
-                others = [each for each in self.settings(None, key) if one in self._nearest(each.place.path)]
+                others = [node for node in self.settings(None, key) if self._may_configure(one, node.place.path)]
                 found = [*settings_of([one.config.root], key), *others]
             self._found[one, key] = found
         return self._found[one, key]
+
+    def _may_configure(self, instance: ArgoCd, path: str) -> bool:
+        """Return whether the settings in a file may reach the instance."""
+        if instance not in self._nearest(path):
+            return False
+        applier = instance.by
+        if applier.by is None:  # whoever applies argocd-cm by hand may apply this file too
+            return True
+        if path in instance.files or path in self._applied_files:
+            return True
+        # A chart that is not rendered may read any values file, but no manifest or patch.
+        may_read_values = bool(applier.elsewhere) or any(build.partial for build in applier.builds)
+        documents = [document for document in self._documents if document.place.path == path]
+        return may_read_values and not any(document.at("kind") or document.at("data") for document in documents)
+
+    @cached_property
+    def _applied_files(self) -> set[str]:
+        paths: set[str] = set()
+        for applier in self._appliers:
+            if applier.reached:
+                paths.update(item.path for item in applier.objects)
+        return paths
 
     def _nearest(self, path: str) -> list[ArgoCd]:
         spot = Spot([path])

@@ -65,14 +65,16 @@ def _argo_cd_waits(
     for argo_cd in tree.argo_cds.of(applier, workers):
         if argo_cd not in checks:
             checks[argo_cd] = _check(tree, argo_cd)
+        # A sync can undo a patch of a ConfigMap that comes from git, so the default advice applies: edit the file.
+        command = "" if argo_cd and argo_cd.by.by else PATCH
         if check := checks[argo_cd]:
             if any(state in str(check.value) for state in WAITING):
                 states = ", ".join(WAITING)
                 text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {DEADLOCK}"
-                yield finding("health-override", SETTINGS, check.place, text, next=PATCH)
+                yield finding("health-override", SETTINGS, check.place, text, next=command)
         elif argo_cd:
             text = f"has no {HEALTH_KEY}, must have: Argo CD waits for MachineDeployments, and {DEADLOCK}"
-            yield finding("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=PATCH)
+            yield finding("health-override", argo_cd.config, argo_cd.config.place("data"), text, next=command)
         else:
             place = workers.place("metadata", "annotations", SYNC_WAVE)
             text = f"no {SETTINGS} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK}"
