@@ -127,3 +127,24 @@ def test_binary_secret_file_counts_as_plaintext(tmp_path: Path) -> None:
     files = KUSTOMIZED | {"lab/kustomization.yaml": GENERATOR.format("files: [key.p12]")}
     (written(tmp_path, files) / "lab/key.p12").write_bytes(b"\x30\x82\xff\x00")
     assert said(tmp_path) == FOUND
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "is_secret"),
+    [
+        ("SIDERO_CONTROLLER_MANAGER_HOST_NETWORK", "true", False),
+        ("SIDERO_CONTROLLER_MANAGER_API_ENDPOINT", "192.0.2.1", False),
+        ("SIDERO_CONTROLLER_MANAGER_DEPLOYMENT_STRATEGY", "Recreate", False),
+        ("CLUSTER_TOPOLOGY", "False", False),
+        ("IRONIC_URL", "https://example.org:6385/v1/", False),
+        ("IRONIC_URL", "https://me:word@example.org", True),
+        ("IRONIC_PASSWORD", "1234", True),
+        ("WEBHOOK_URL", "https://example.org/abc", True),
+        ("password", "true", True),
+    ],
+)
+def test_plain_setting_of_a_provider_is_no_secret(key: str, value: str, is_secret: bool, tmp_path: Path) -> None:
+    generators = f"secretGenerator:\n- {{name: a, literals: ['{key}={value}']}}\n- {{name: b, envs: [b.env]}}\n"
+    files = {"s.yaml": secret(key, value), "k/kustomization.yaml": generators, "k/b.env": f"{key}={value}\n"}
+    rules = [finding.rule for finding in report(written(tmp_path, files)).findings]
+    assert rules.count("plaintext-secret") == (3 if is_secret else 0)

@@ -12,6 +12,7 @@ from workflows.verify.kustomization_form import normal
 from workflows.verify.kustomize.generators import KSOPS, encrypted_files, sources
 from workflows.verify.objects import Object, objects_in
 from workflows.verify.rules.literals import secrets_in
+from workflows.verify.rules.provider_settings import is_provider_setting
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node, Place
 from workflows.yamls.reading import NotYaml, documents
@@ -47,7 +48,7 @@ NO_LOGIN = re.compile(r'([\s{}:,]|"tlsClientConfig"|"insecure"|true|false|"(caDa
 """Matches the `config` of an Argo CD cluster Secret that has only TLS trust settings and no credentials."""
 USER = re.compile(r"://[^/@\s]*:[^/@\s]+@")
 """Matches a password in a URL."""
-ENTRY = re.compile(r"[\w.-]+=(.*)")
+ENTRY = re.compile(r"([\w.-]+)=(.*)")
 """Matches a KEY=value line of an environment file."""
 RESOURCE_SET = "addons.cluster.x-k8s.io/resource-set"
 """The type of a Secret that holds the manifests of a ClusterResourceSet."""
@@ -121,8 +122,13 @@ def _only_manifests(secret: Node, text: str) -> bool:
 
 def _is_secret(key: str, text: str, for_argo_cd: str) -> bool:
     """Return whether a value is a plaintext secret. `for_argo_cd` is the Secret's Argo CD secret-type label, if any."""
-    harmless = NO_LOGIN.fullmatch(text) if key == "config" else key in OPEN_TO_ARGO_CD and not USER.search(text)
-    return not is_closed(text) and not (for_argo_cd and harmless)
+    if is_closed(text) or is_provider_setting(key, text):
+        return False
+    if not for_argo_cd:
+        return True
+    if key == "config":
+        return not NO_LOGIN.fullmatch(text)
+    return key not in OPEN_TO_ARGO_CD or bool(USER.search(text))
 
 
 def is_closed(text: str) -> bool:
@@ -173,17 +179,19 @@ def _is_in_the_open(tree: Tree, file: str, *, environment: bool) -> bool:
         return tree.is_open(file)  # binary, so not encrypted by sops, which writes text
     if text is None or is_encrypted(text):
         return False
-    return not all(map(is_closed, _values(text) if environment else [text])) and tree.is_open(file)
+    variables = _variables(text) if environment else [("", text)]
+    return any(_is_secret(key, value, for_argo_cd="") for key, value in variables) and tree.is_open(file)
 
 
 def is_encrypted(text: str) -> bool:
     """Return whether sops encrypted the text: as a whole file, or every value of an environment file."""
     whole = re.search(r"(?:^|[{,])\s*\"?sops\"?\s*:", text, re.MULTILINE) is not None
-    return "ENC[" in text and (whole or all(not each or each.startswith("ENC[") for each in _values(text)))
+    return "ENC[" in text and (whole or all(not value or value.startswith("ENC[") for _, value in _variables(text)))
 
 
-def _values(environment: str) -> Iterator[str]:
-    """Yield the values in an environment file. A line that is not KEY=value is yielded whole."""
+def _variables(environment: str) -> Iterator[tuple[str, str]]:
+    """Yield the keys and values in an environment file. A line that is not KEY=value is a value without a key."""
     for line in map(str.strip, environment.splitlines()):
         if not line.startswith(("#", "sops_")):
-            yield pair[1] if (pair := ENTRY.fullmatch(line)) else line
+            pair = ENTRY.fullmatch(line)
+            yield (pair[1], pair[2]) if pair else ("", line)
