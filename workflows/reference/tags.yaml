@@ -510,7 +510,7 @@ lock:
   means: The WorkflowTemplate's mutex is missing or wrong, so two runs could start for one cluster at the same time.
   do: Run `capi-rollout export`, and commit the result.
 malformed:
-  means: A field has an invalid type or value, or a field, kind or API group is misspelt.
+  means: A field has an invalid type or value, a field, kind or API group is misspelt, or `rollout.yaml` does not load.
   do: Correct the named line.
 md-upsert:
   means: A trigger starts a run when a MachineDeployment changes. Only the control plane may do that.

@@ -1,4 +1,4 @@
-"""Read the config files of a tree as plain YAML. Loading one would execute its hook files."""
+"""Read the config files of a tree as plain YAML, which also works for an earlier commit and for an invalid file."""
 
 import os
 from collections.abc import Iterable, Iterator

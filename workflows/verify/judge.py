@@ -16,6 +16,7 @@ from workflows.verify.rules import (
     appliers,
     argo,
     changes,
+    config_file,
     fixed,
     gate,
     groups,
@@ -164,6 +165,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
     sources = Sources(files)
     tree = _load(sources, folder, repository, options.helm)
     found = list(_found(tree, OF_WHAT_IS_APPLIED)) + [each for rule in OF_FILES for each in rule(tree)]
+    found += config_file.unloadable(tree)
     unseen, fetch, same = "", "", False
     try:
         commit = Commit(repository or Repository(folder), options.since)

@@ -1,6 +1,6 @@
 """Account for a change of `rollout.yaml` and of the files that it names, which counts only once it is exported.
 
-The config file is read as plain YAML, because loading it would execute its hook files.
+The config file is read as plain YAML, because the loader cannot read from a commit.
 """
 
 import os

@@ -1,0 +1,52 @@
+"""`verify` reports a rollout.yaml that does not load, without running or leaving the tree."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support.verify.trees import committed, said, texts, written
+
+CONFIG = """\
+image: {tag: "1"}
+enforce: true
+clusters:
+- name: lab
+  infrastructure: {version: v1alpha3, machines: MetalMachine, templates: MetalMachineTemplate}
+"""
+WITH_PATCH = CONFIG + "defaults: {strategicPatches: [{file: patch.txt}]}\n"
+
+
+@pytest.mark.parametrize(
+    ("config", "culprit"),
+    [
+        (CONFIG + "protcet: true\n", "rollout.yaml:6: protcet"),
+        (CONFIG.replace("clusters:", "cluster:"), "rollout.yaml:3: cluster"),
+        (CONFIG + "enforce: false\n", "rollout.yaml:6"),
+        (WITH_PATCH, "patch.txt"),
+    ],
+    ids=["unknown-key", "no-clusters", "not-yaml", "missing-patch"],
+)
+def test_config_file_that_does_not_load_is_an_error(config: str, culprit: str, tmp_path: Path) -> None:
+    assert ("malformed", "error") in said(written(tmp_path, {"rollout.yaml": config}))
+    (text,) = texts(tmp_path, "malformed")
+    assert culprit in text
+
+
+@pytest.mark.parametrize("text", [WITH_PATCH, "kind: Rollout\nclusters: []\n", "image: web\n"])
+def test_valid_config_or_file_of_another_tool_passes(text: str, tmp_path: Path) -> None:
+    assert said(written(tmp_path, {"rollout.yaml": text, "patch.txt": "machine: {sysctls: {a: b}}\n"})) == set()
+
+
+def test_python_files_of_the_config_are_not_run(tmp_path: Path) -> None:
+    config = CONFIG + "customize: code.py:change\nhooks: {beforeMachine: [{name: a, python: 'code.py:hook'}]}\n"
+    assert said(written(tmp_path, {"rollout.yaml": config, "code.py": f"open('{tmp_path}/ran', 'w').close()"})) == set()
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.thorough
+def test_patch_outside_the_repository_is_not_read(tmp_path: Path) -> None:
+    written(tmp_path, {"outside.txt": "machine: {sysctls: {a: b}}\n"})
+    tree = committed(written(tmp_path / "tree", {"rollout.yaml": WITH_PATCH.replace("patch.txt", "../outside.txt")}))
+    assert said(tree) == {("malformed", "error")}
+    (tree / "patch.txt").symlink_to("../outside.txt")
+    assert said(written(tree, {"rollout.yaml": WITH_PATCH})) == {("unread", "warning")}

@@ -1,0 +1,63 @@
+"""Report a config file that does not load. Loading reads its patch files, but does not import its hooks."""
+
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from workflows.site.config_file import SiteError, read_document
+from workflows.site.model import exportable, load
+from workflows.site.shorthand import PATCHES
+from workflows.verify import shell
+from workflows.verify.files import Unreadable
+from workflows.verify.findings import Finding, finding, warning
+from workflows.verify.generated import CONFIG_FILE
+from workflows.verify.tree import Tree
+from workflows.yamls.located import Node, Place
+
+_CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
+_MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
+
+
+def unloadable(tree: Tree) -> Iterator[Finding]:
+    """Load each config file as `export` does. That reads the disk, so `tree` must be the working tree."""
+    for path in tree.paths:
+        if not _is_config(tree, path):
+            continue
+        try:
+            # The loader would follow a path out of the tree, and quote what it finds there.
+            if problems := list(_unreadable_patches(tree, read_document(Path(path)))):
+                yield from problems
+            else:
+                exportable(load(path, for_export=True))
+        except SiteError as error:
+            reasons = "; ".join(line.strip() for line in str(error).splitlines())
+            command = f"${{EDITOR:-vi}} {shell.path(path)}"
+            yield finding("malformed", "config file", Place(path, 1), f"does not load: {reasons}", next=command)
+
+
+def _is_config(tree: Tree, path: str) -> bool:
+    """Other tools use the same file name. The text decides, because the file may not be valid YAML."""
+    if os.path.basename(path) != CONFIG_FILE:
+        return False
+    text = tree.sources.text(path) or ""
+    return bool(_CONFIG_KEY.search(text)) and not _MANIFEST_KEY.search(text)
+
+
+def _unreadable_patches(tree: Tree, config: Node) -> Iterator[Finding]:
+    folder = Path(config.place.path).parent
+    for entry in _patches(config):
+        if not entry.at("file"):
+            continue
+        path = str(folder / entry.text("file"))
+        try:
+            if "\0" in path or tree.sources.files.text(path) is None:
+                yield finding("malformed", "config file", entry.place, f"the patch {path} is not a file of this tree")
+        except Unreadable as error:
+            yield warning("unread", "config file", entry.place, f"is not verified: {path} cannot be read ({error})")
+
+
+def _patches(node: Node) -> Iterator[Node]:
+    yield from node.items(PATCHES)
+    for child in (*node.entries().values(), *node.items()):
+        yield from _patches(child)
