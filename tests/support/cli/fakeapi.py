@@ -4,7 +4,7 @@ import json
 import ssl
 import threading
 from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import yaml
 
 from guards.parameters import ASKED
+from tests.support.servers import QuietServer
 
 WORKFLOWS = "/apis/argoproj.io/v1alpha1/namespaces/argo/workflows"
 TEMPLATE = "/apis/argoproj.io/v1alpha1/namespaces/argo/workflowtemplates/capi-rollout-orchestrator"
@@ -40,7 +41,7 @@ class FakeApi:
             "metadata": {"name": "capi-rollout-orchestrator", "namespace": "argo"},
             "spec": {"arguments": {"parameters": parameters}},
         }
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
+        self.server = QuietServer(("127.0.0.1", 0), _handler(self))
         self.server.daemon_threads = True
         if tls:
             self.server.socket = tls.wrap_socket(self.server.socket, server_side=True)

@@ -3,12 +3,13 @@
 import json
 import threading
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
 
 from guards.parameters import Notify
 from guards.runner.notifier import Receiver
+from tests.support.servers import QuietServer
 
 
 @dataclass(frozen=True)
@@ -35,7 +36,7 @@ class Inbox:
         self.arrived = threading.Event()
         self.may_answer = threading.Event()
         self.may_answer.set()
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(self))
+        self.server = QuietServer(("127.0.0.1", 0), _handler(self))
         self.server.daemon_threads = True
         self.url = f"http://127.0.0.1:{self.server.server_address[1]}"
         threading.Thread(target=lambda: self.server.serve_forever(0.01), daemon=True).start()
