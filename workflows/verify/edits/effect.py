@@ -41,12 +41,12 @@ def consequences(item: Object, old: Object) -> list[Consequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
     if item.is_empty or old.is_empty:
         return []
-    found = [*_of_fields(item, old), *_of_the_date(item, old), *of_a_release(item, old), *_of_remediation(item, old)]
+    effects = [*_of_fields(item, old), *_of_the_date(item, old), *of_a_release(item, old), *_of_remediation(item, old)]
     if item.adapter and item.kind in KUBEADM_CONFIG:
-        found += [*_of_kubeadm(item, old, item.adapter.config_path), *_of_certificates(item, old)]
+        effects += [*_of_kubeadm(item, old, item.adapter.config_path), *_of_certificates(item, old)]
     elif item.adapter:
-        found += _of_talos(item, old, item.adapter)
-    return list(dict.fromkeys(found))
+        effects += _of_talos(item, old, item.adapter)
+    return list(dict.fromkeys(effects))
 
 
 def field_name(path: Path) -> str:
@@ -64,9 +64,11 @@ def _version_path(pool: Object) -> tuple[str, ...]:
 
 
 def _of_fields(item: Object, old: Object) -> Iterator[Consequence]:
-    for (path, now), (_, was) in zip(_compared(item), _compared(old), strict=True):
-        if now != was:
-            yield Consequence(Effect.REPLACES, path, f"{field_name(path)} {was or 'absent'} → {now or 'absent'}")
+    for (path, value), (_, old_value) in zip(_compared(item), _compared(old), strict=True):
+        if value != old_value:
+            yield Consequence(
+                Effect.REPLACES, path, f"{field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
+            )
 
 
 def _compared(pool: Object) -> Iterator[tuple[Path, str]]:
@@ -78,26 +80,36 @@ def _compared(pool: Object) -> Iterator[tuple[Path, str]]:
             yield (*path, "apiVersion"), pool.root.text(*path, "apiVersion").rpartition("/")[0]
         else:
             yield (*path, "apiGroup"), pool.root.text(*path, "apiGroup")
-        yield from (((*path, key), pool.root.text(*path, key)) for key in ("kind", "name"))
+        for key in ("kind", "name"):
+            yield (*path, key), pool.root.text(*path, key)
     if not pool.adapter:
-        secret, domain = (*_TEMPLATE, "bootstrap", "dataSecretName"), (*_TEMPLATE, "failureDomain")
-        yield secret, pool.root.text(*secret) or ('""' if pool.root.at(*secret) else "")  # a pointer, unlike the others
+        secret = (*_TEMPLATE, "bootstrap", "dataSecretName")
+        if pool.root.at(*secret):  # a pointer, unlike the others, so an empty name differs from none
+            yield secret, pool.root.text(*secret) or '""'
+        else:
+            yield secret, ""
+        domain = (*_TEMPLATE, "failureDomain")
         yield domain, pool.root.text(*domain)
 
 
 def _of_the_date(item: Object, old: Object) -> Iterator[Consequence]:
-    path, former = (
-        each.adapter.rollout_after_path if each.adapter else rollout_after_path(each.version) for each in (item, old)
-    )
-    now, was = item.root.text(*path), old.root.text(*former)
-    date = instant(now)
-    if not path or not now or now == was or (date and date == instant(was)):
+    path = _date_path(item)
+    value = item.root.text(*path)
+    old_value = old.root.text(*_date_path(old))
+    if not path or not value or value == old_value:
+        return
+    date = instant(value)
+    if date and date == instant(old_value):  # the same time, written differently
         return
     if date and abs(date - datetime.fromtimestamp(time(), UTC)) <= RESTART:
-        yield Consequence(Effect.REPLACES, path, f"{field_name(path)} {was or 'absent'} → {now}")
+        yield Consequence(Effect.REPLACES, path, f"{field_name(path)} {old_value or 'absent'} → {value}")
     else:
-        text = f"{field_name(path)} is {now[:40]}: once that time has passed, every older machine is replaced"
+        text = f"{field_name(path)} is {value[:40]}: once that time has passed, every older machine is replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
+
+
+def _date_path(pool: Object) -> Path:
+    return pool.adapter.rollout_after_path if pool.adapter else rollout_after_path(pool.version)
 
 
 def of_a_release(item: Object, old: Object) -> Iterator[Consequence]:
@@ -128,8 +140,10 @@ def _of_remediation(item: Object, old: Object) -> Iterator[Consequence]:
 
 
 def _of_certificates(item: Object, old: Object) -> Iterator[Consequence]:
-    (path, now), (_, was) = (expiry_days(each) for each in (item, old))
-    if now and now != was and not (type(now) is type(was) is int and now < was):
+    path, days = expiry_days(item)
+    _, old_days = expiry_days(old)
+    is_lowered = type(days) is int and type(old_days) is int and days < old_days
+    if days and days != old_days and not is_lowered:
         text = f"{field_name(path)} is new or higher: machines whose certificates expire that soon are replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
@@ -141,29 +155,37 @@ def expiry_days(pool: Object) -> tuple[Path, Any]:
 
 
 def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
-    new, was, version = kubeadm_config(item, old), kubeadm_config(old), version_of(item)
+    """The first machine ran `kubeadm init` and the others joined, so different parts count for them."""
+    config = kubeadm_config(item, old)
+    old_config = kubeadm_config(old)
+    version = version_of(item)
 
-    def differences(have: Any, *, first: bool) -> list[Path]:
-        wanted, had = (kubeadm.of_a_machine(each, version, first=first) for each in (new, have))
-        return list(differing(wanted, had, root))
+    def differences(machine_config: Any, *, first: bool) -> list[Path]:
+        wanted = kubeadm.of_a_machine(config, version, first=first)
+        actual = kubeadm.of_a_machine(machine_config, version, first=first)
+        return list(differing(wanted, actual, root))
 
-    of_joined, of_first = differences(was, first=False), differences(was, first=True)
-    first_goes = bool(of_first and differences(kubeadm.as_if_joined(was, new), first=False))
-    for path in of_joined:
+    of_joined = differences(old_config, first=False)
+    of_first = differences(old_config, first=True)
+    # The first machine also stays if its init settings equal the new join settings.
+    first_goes = bool(of_first and differences(kubeadm.as_if_joined(old_config, config), first=False))
+    if of_joined:
         spared = "" if first_goes else " (not the machine that ran kubeadm init, if it still exists)"
-        named = [(*root, *each) for each in kubeadm.by_name(new, was, path[len(root) :])]
-        yield from (Consequence(Effect.REPLACES, each, field_name(each) + spared) for each in named)
-        if not named:
-            text = f"{kubeadm.about_the_order(path[1:], old.version)}, to keep the machines"
-            yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
-    if first_goes and not of_joined:
-        text = (
-            f"{field_name(of_first[0])} has changed: the machine that ran kubeadm init is replaced if it still exists"
-        )
-        yield Consequence(Effect.MAY_REPLACE, of_first[0], text)
-    elif not of_joined:
-        rest = differing(kubeadm.without_in_place(new, version), kubeadm.without_in_place(was, version), root)
-        yield from (Consequence(Effect.NOT_APPLIED, path, field_name(path)) for path in rest)
+        for path in of_joined:
+            fields = [(*root, *field) for field in kubeadm.by_name(config, old_config, path[len(root) :])]
+            for field in fields:
+                yield Consequence(Effect.REPLACES, field, field_name(field) + spared)
+            if not fields:
+                text = f"{kubeadm.about_the_order(path[1:], old.version)}, to keep the machines"
+                yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
+    elif first_goes:
+        path = of_first[0]
+        text = f"{field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
+        yield Consequence(Effect.MAY_REPLACE, path, text)
+    else:
+        for_new_machines = kubeadm.without_in_place(config, version)
+        for path in differing(for_new_machines, kubeadm.without_in_place(old_config, version), root):
+            yield Consequence(Effect.NOT_APPLIED, path, field_name(path))
 
 
 def _of_talos(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
@@ -171,5 +193,7 @@ def _of_talos(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequen
         (Effect.REPLACES, adapter.config_path),
         (Effect.NOT_APPLIED, (*adapter.config_path[:-1], "init")),
     ):
-        new, was = (talos_config(at(each.plain, *root) or {}) for each in (item, old))
-        yield from (Consequence(effect, path, field_name(path)) for path in differing(new, was, root))
+        config = talos_config(at(item.plain, *root) or {})
+        old_config = talos_config(at(old.plain, *root) or {})
+        for path in differing(config, old_config, root):
+            yield Consequence(effect, path, field_name(path))

@@ -3,6 +3,7 @@
 Sources: PrepareKubeadmConfigsForDiff, ComputeDesiredKubeadmConfig and the conversion webhook in Cluster API 1.14.
 """
 
+from itertools import product
 from typing import Any
 
 from guards.talos.versions import minor
@@ -20,12 +21,10 @@ _PULL = {"nodeRegistration": {"imagePullPolicy": "IfNotPresent"}}
 _EARLIER_DEFAULTS = {"format": "cloud-config", INIT: _PULL, JOIN: _PULL}
 """What webhooks wrote before Cluster API 1.11. Writing them out, or dropping them, is no change."""
 
-_HEALTH_IN_V1BETA1, _DISCOVERY_IN_V1BETA1 = (
-    (CLUSTER, "apiServer", "timeoutForControlPlane"),
-    (JOIN, "discovery", "timeout"),
-)
+_HEALTH_IN_V1BETA1 = (CLUSTER, "apiServer", "timeoutForControlPlane")
+_DISCOVERY_IN_V1BETA1 = (JOIN, "discovery", "timeout")
 _NOT_IN_V1BETA2 = (
-    *((part, field) for part in (CLUSTER, INIT, JOIN) for field in ("apiVersion", "kind")),
+    *product((CLUSTER, INIT, JOIN), ("apiVersion", "kind")),
     *((CLUSTER, field) for field in ("networking", "kubernetesVersion", "clusterName")),
     ("useExperimentalRetryJoin",),
     _HEALTH_IN_V1BETA1,
@@ -38,30 +37,36 @@ ARGUMENTS = ("extraArgs", "kubeletExtraArgs")
 
 def from_v1beta1(config: Any, stored: Any) -> Any:
     """Return the configuration in v1beta2. `stored` is what it replaces, whose timeouts the conversion restores."""
-    found = _converted(config)
+    converted = _converted(config)
     for part in (INIT, JOIN):
-        found = put(found, (part, "timeouts"), at(stored, part, "timeouts"))
-    health, discovery = (seconds(at(config, *path)) for path in (_HEALTH_IN_V1BETA1, _DISCOVERY_IN_V1BETA1))
+        converted = put(converted, (part, "timeouts"), at(stored, part, "timeouts"))
+    health = seconds(at(config, *_HEALTH_IN_V1BETA1))
+    discovery = seconds(at(config, *_DISCOVERY_IN_V1BETA1))
     if health is not None:
-        found = put(found, (INIT, *HEALTH_TIMEOUT), health)
+        converted = put(converted, (INIT, *HEALTH_TIMEOUT), health)
     if discovery is not None:
-        found = put(found, (JOIN, "timeouts", "tlsBootstrapSeconds"), discovery)
+        converted = put(converted, (JOIN, "timeouts", "tlsBootstrapSeconds"), discovery)
     if (health, discovery) != (None, None):
-        found = put(found, (JOIN, *HEALTH_TIMEOUT), health)
+        converted = put(converted, (JOIN, *HEALTH_TIMEOUT), health)
     for path in _NOT_IN_V1BETA2:
-        found = put(found, path, None)
-    return found
+        converted = put(converted, path, None)
+    return converted
 
 
 def _converted(value: Any, name: str = "") -> Any:
     if isinstance(value, list):
-        return [_converted(each) for each in value]
+        return [_converted(item) for item in value]
     if not isinstance(value, dict):
         return value
     if name in ARGUMENTS:
         return [{"name": key, "value": value[key]} for key in sorted(value) if value[key] is not None]
-    found = {key: _converted(each, key) for key, each in value.items() if each or key not in _FALSE_IS_ABSENT}
-    return put(found, ("ttl",), None) | {"ttlSeconds": seconds(found["ttl"])} if "ttl" in found else found
+    fields = {}
+    for key, child in value.items():
+        if child or key not in _FALSE_IS_ABSENT:
+            fields[key] = _converted(child, key)
+    if "ttl" in fields:
+        fields["ttlSeconds"] = seconds(fields.pop("ttl"))
+    return fields
 
 
 def typed(config: Any) -> Any:
@@ -71,11 +76,11 @@ def typed(config: Any) -> Any:
 
 def without_empty(value: Any, name: str = "") -> Any:
     if isinstance(value, list):
-        return [each if name in ARGUMENTS else without_empty(each) for each in value]
+        return [child if name in ARGUMENTS else without_empty(child) for child in value]
     if not isinstance(value, dict):
         return value
-    found = {key: without_empty(each, key) for key, each in value.items()}
-    return {key: each for key, each in found.items() if not _is_absent(key, each)}
+    fields = {key: without_empty(child, key) for key, child in value.items()}
+    return {key: child for key, child in fields.items() if not _is_absent(key, child)}
 
 
 def _is_absent(name: str, value: Any) -> bool:
@@ -105,10 +110,14 @@ def by_name(new: Any, old: Any, path: Path) -> list[Path]:
 
     The result is empty if only their order differs. An index would mean nothing to the author of a v1beta1 map.
     """
-    if not (found := arguments_at(path)):
+    list_path = arguments_at(path)
+    if not list_path:
         return [path]
-    one, other = ({str(at(each, "name")): each for each in items(config, *found)} for config in (new, old))
-    return [(*found, name) for name in one | other if one.get(name) != other.get(name)] if one or other else [found]
+    arguments = {str(at(argument, "name")): argument for argument in items(new, *list_path)}
+    old_arguments = {str(at(argument, "name")): argument for argument in items(old, *list_path)}
+    if not arguments and not old_arguments:
+        return [list_path]
+    return [(*list_path, name) for name in arguments | old_arguments if arguments.get(name) != old_arguments.get(name)]
 
 
 def arguments_at(path: Path) -> Path:

@@ -50,11 +50,11 @@ def _schemas() -> dict[str, dict[str, Schema]]:
         schema |= {key: named[schema[key]] for key in ("items", "additionalProperties") if key in schema}
         if "properties" in schema:
             schema["properties"] = {key: named[name] for key, name in schema["properties"].items()}
-    found: dict[str, dict[str, Schema]] = {}
+    by_kind: dict[str, dict[str, Schema]] = {}
     for key, name in stored["kinds"].items():
         kind, version = key.split("/")
-        found.setdefault(kind, {})[version] = named[name]
-    return found
+        by_kind.setdefault(kind, {})[version] = named[name]
+    return by_kind
 
 
 def schema_of(kind: str, version: str) -> Schema:
@@ -79,17 +79,21 @@ def defaulted(schema: Schema, value: Any, *, filled: bool = False) -> Any:
     `filled` also adds the required fields, empty, as a webhook does whose Go types never omit them.
     """
     if isinstance(value, list) and "items" in schema:
-        return [defaulted(schema["items"], each, filled=filled) for each in value]
-    if not (isinstance(value, dict) and (fields := schema.get("properties"))):
+        return [defaulted(schema["items"], item, filled=filled) for item in value]
+    fields = schema.get("properties")
+    if not isinstance(value, dict) or not fields:
         return value
-    found = {key: each["default"] for key, each in fields.items() if "default" in each}
-    found |= {key: _TYPES[fields[key]["type"]][0]() for key in schema.get("required", ()) if filled}
-    found |= {key: each for key, each in value.items() if each is not None}
-    return {key: defaulted(fields.get(key, {}), each, filled=filled) for key, each in found.items()}
+    content = {key: field["default"] for key, field in fields.items() if "default" in field}
+    if filled:
+        for key in schema.get("required", ()):
+            python_type, _ = _TYPES[fields[key]["type"]]
+            content[key] = python_type()
+    content |= {key: child for key, child in value.items() if child is not None}
+    return {key: defaulted(fields.get(key, {}), child, filled=filled) for key, child in content.items()}
 
 
 def objections(kind: str, version: str, spec: Any) -> Iterator[Objection]:
-    others = [each for name, each in _schemas().get(kind, {}).items() if name != version]
+    others = [schema for name, schema in _schemas().get(kind, {}).items() if name != version]
     return _objections(schema_of(kind, version), others, spec, ("spec",))
 
 
@@ -100,32 +104,39 @@ def _objections(schema: Schema, others: list[Schema], value: Any, path: Path) ->
     if problem := _wrong_type(schema, value) or _wrong_size(schema, value) or _wrong_value(schema, value):
         yield Objection(path, problem)
     elif isinstance(value, list):
-        for number, each in enumerate(value):
-            yield from _objections(schema.get("items", {}), _below(others, "items"), each, (*path, number))
+        for number, child in enumerate(value):
+            yield from _objections(schema.get("items", {}), _below(others, "items"), child, (*path, number))
     elif isinstance(value, dict):
-        yield from (Objection((*path, key), "is required") for key in schema.get("required", ()) if key not in value)
-        fields = schema.get("properties", {})
-        for key, each in value.items():
-            if fields and key not in fields:
-                yield _unknown(fields, others, (*path, key))
-            elif each is not None:
-                field = fields.get(key) or schema.get("additionalProperties", {})
-                yield from _objections(field, _below(others, "properties", key), each, (*path, key))
+        yield from _of_mapping(schema, others, value, path)
+
+
+def _of_mapping(schema: Schema, others: list[Schema], mapping: dict[str, Any], path: Path) -> Iterator[Objection]:
+    for key in schema.get("required", ()):
+        if key not in mapping:
+            yield Objection((*path, key), "is required")
+    fields = schema.get("properties", {})
+    for key, value in mapping.items():
+        if fields and key not in fields:  # a mapping without declared fields takes any key
+            yield _unknown(fields, others, (*path, key))
+        elif value is not None:
+            field = fields.get(key) or schema.get("additionalProperties", {})
+            yield from _objections(field, _below(others, "properties", key), value, (*path, key))
 
 
 def nulls(schema: Schema, value: Any, path: Path) -> Iterator[Objection]:
     """Yield the known fields that are written without a value. A client-side apply drops them."""
     children: list[tuple[Any, Any]] = [*entries(value).items(), *enumerate(items(value))]
-    for key, each in children:
+    for key, child in children:
         field = schema.get("items") or schema.get("additionalProperties") or schema.get("properties", {}).get(key, {})
-        if each is None and "type" in field and isinstance(key, str):
+        if child is None and "type" in field and isinstance(key, str):
             yield Objection((*path, key), "has no value, which a server-side apply does not admit", is_certain=False)
         elif field:
-            yield from nulls(field, each, (*path, key))
+            yield from nulls(field, child, (*path, key))
 
 
 def _below(schemas: list[Schema], *path: str) -> list[Schema]:
-    return [found for each in schemas if (found := entries(each, *path))]
+    children = [entries(schema, *path) for schema in schemas]
+    return [child for child in children if child]
 
 
 def _unknown(fields: dict[str, Schema], others: list[Schema], path: Path) -> Objection:
@@ -133,8 +144,9 @@ def _unknown(fields: dict[str, Schema], others: list[Schema], path: Path) -> Obj
     name = str(path[-1])
     if _below(others, "properties", name):
         return Objection(path, "belongs to another API version")
-    if parent := next((key for key, each in fields.items() if name in each.get("properties", ())), None):
-        return Objection(path, f"belongs below {parent}")
+    for parent, field in fields.items():
+        if name in field.get("properties", ()):
+            return Objection(path, f"belongs below {parent}")
     spellings = {key.lower(): key for key in fields}
     if meant := get_close_matches(name.lower()[:64], spellings, 1, _MISSPELT):
         return Objection(path, f"is not a field, but {spellings[meant[0]]} is")
@@ -153,10 +165,14 @@ def _wrong_size(schema: Schema, value: Any) -> str:
     if unit := _SIZES.get(type(value)):
         if len(value) < schema.get(f"min{unit}", 0):
             return "is too short" if value else "must not be empty; leave it out"
-        return "is too long" if len(value) > schema.get(f"max{unit}", len(value)) else ""
-    if type(value) is int and value < schema.get("minimum", value):
-        return f"must be {schema['minimum']} or more"
-    return f"must be {schema['maximum']} or less" if type(value) is int and value > schema.get("maximum", value) else ""
+        if len(value) > schema.get(f"max{unit}", len(value)):
+            return "is too long"
+    elif type(value) is int:
+        if value < schema.get("minimum", value):
+            return f"must be {schema['minimum']} or more"
+        if value > schema.get("maximum", value):
+            return f"must be {schema['maximum']} or less"
+    return ""
 
 
 def _wrong_value(schema: Schema, value: Any) -> str:
@@ -171,7 +187,7 @@ def _wrong_value(schema: Schema, value: Any) -> str:
 
 def instant(value: Any) -> datetime | None:
     try:
-        found = datetime.fromisoformat(str(value))
+        moment = datetime.fromisoformat(str(value))
     except ValueError:
         return None
-    return found if found.tzinfo else None
+    return moment if moment.tzinfo else None

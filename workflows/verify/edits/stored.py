@@ -40,12 +40,13 @@ def is_of_cluster_api(item: Object) -> bool:
 
 def admitted(item: Object) -> dict[str, Any]:
     """Return the spec as the schema is checked against it, in the manifest's API version."""
-    spec = defaulted(
-        schema_of(item.kind, item.version), entries(item.plain, "spec"), filled=item.kind == "TalosControlPlane"
-    )
+    schema = schema_of(item.kind, item.version)
+    spec = defaulted(schema, entries(item.plain, "spec"), filled=item.kind == "TalosControlPlane")
     spec = with_defaults(spec, _ADDED_BY_WEBHOOK.get((item.kind, item.version), {}))
-    if (path := _VERSION.get(item.kind)) and isinstance(version := at(spec, *path), str) and version[:1].isdecimal():
-        spec = put(spec, path, f"v{version}")
+    if path := _VERSION.get(item.kind):
+        version = at(spec, *path)
+        if isinstance(version, str) and version[:1].isdecimal():
+            spec = put(spec, path, f"v{version}")
     if item.kind == "KubeadmControlPlane" and item.adapter and entries(spec, *item.adapter.strategy_path[1:]):
         spec = put(spec, (*item.adapter.strategy_path[1:], "type"), "RollingUpdate")  # whatever was written
     return entries(spec)
@@ -66,11 +67,8 @@ def comparable(item: Object, old: Object | None = None) -> dict[str, Any]:
         spec = with_defaults(spec, {"template": {"spec": {"rolloutStrategy": _TYPE}}})
     if item.kind == "TalosConfigTemplate":
         spec = put(spec, ("template", "spec"), talos_config(at(spec, "template", "spec")))
-    if (
-        old
-        and item.kind == "KubeadmControlPlaneTemplate"
-        and at(old.plain, "spec", *_OF_TEMPLATE) == _ROLLOUT["rollout"]
-    ):
+    had_default_rollout = old is not None and at(old.plain, "spec", *_OF_TEMPLATE) == _ROLLOUT["rollout"]
+    if item.kind == "KubeadmControlPlaneTemplate" and had_default_rollout:
         spec = with_defaults(spec, put({}, _OF_TEMPLATE, _ROLLOUT["rollout"]))  # an earlier default may be dropped
     return spec
 
@@ -80,13 +78,18 @@ def talos_config(config: Any, name: str = "") -> Any:
     if name == "value" and config is not None:  # raw JSON, in which null counts, and 1.0 is 1
         return json.dumps(json.loads(json.dumps(config), parse_float=_number), sort_keys=True)
     if isinstance(config, list):
-        return [talos_config(each) for each in config]
+        return [talos_config(item) for item in config]
     if not isinstance(config, dict):
         return config
-    found = {key: talos_config(each, key) for key, each in config.items()}
-    pointers = ("value", "imageFactory")
-    return {key: each for key, each in found.items() if each is not None and (each not in ("", {}) or key in pointers)}
+    fields = {}
+    for key, child in config.items():
+        value = talos_config(child, key)
+        is_pointer = key in ("value", "imageFactory")  # Go keeps an empty value behind a pointer
+        if value is not None and (is_pointer or value not in ("", {})):
+            fields[key] = value
+    return fields
 
 
 def _number(text: str) -> float:
-    return int(number) if (number := float(text)).is_integer() else number
+    number = float(text)
+    return int(number) if number.is_integer() else number

@@ -14,17 +14,23 @@ _OPEN = ("${", "ENC[", "<path:")
 def at(value: Any, *path: str | int) -> Any:
     """Return the value at the path, or None if there is none."""
     for key in path:
-        in_list = isinstance(value, list) and isinstance(key, int) and key < len(value)
-        value = value[key] if in_list else value.get(key) if isinstance(value, dict) else None
+        if isinstance(value, dict):
+            value = value.get(key)
+        elif isinstance(value, list) and isinstance(key, int) and key < len(value):
+            value = value[key]
+        else:
+            return None
     return value
 
 
 def entries(value: Any, *path: str | int) -> dict[str, Any]:
-    return found if isinstance(found := at(value, *path), dict) else {}
+    content = at(value, *path)
+    return content if isinstance(content, dict) else {}
 
 
 def items(value: Any, *path: str | int) -> list[Any]:
-    return found if isinstance(found := at(value, *path), list) else []
+    content = at(value, *path)
+    return content if isinstance(content, list) else []
 
 
 def put(value: Any, path: tuple[str, ...], content: Any) -> Any:
@@ -32,14 +38,16 @@ def put(value: Any, path: tuple[str, ...], content: Any) -> Any:
     if not path:
         return content
     changed = put(at(value, path[0]), path[1:], content)
-    if changed is None:
-        return {key: each for key, each in value.items() if key != path[0]} if isinstance(value, dict) else value
-    return entries(value) | {path[0]: changed}
+    if changed is not None:
+        return entries(value) | {path[0]: changed}
+    if isinstance(value, dict):
+        return {key: child for key, child in value.items() if key != path[0]}
+    return value
 
 
 def with_defaults(value: Any, defaults: Any) -> Any:
     if isinstance(value, dict) and isinstance(defaults, dict):
-        return value | {key: with_defaults(value.get(key), each) for key, each in defaults.items()}
+        return value | {key: with_defaults(value.get(key), default) for key, default in defaults.items()}
     return defaults if value in (None, "") else value
 
 
@@ -63,8 +71,8 @@ def differing(new: Any, old: Any, path: Path = ()) -> Iterator[Path]:
         for key in new | old:
             yield from differing(new.get(key), old.get(key), (*path, key))
     elif isinstance(new, list) and len(new) == len(old):  # after an insertion, all later items would differ
-        for number, (one, other) in enumerate(zip(new, old, strict=True)):
-            yield from differing(one, other, (*path, number))
+        for number, (item, old_item) in enumerate(zip(new, old, strict=True)):
+            yield from differing(item, old_item, (*path, number))
     elif new != old:
         yield path
 

@@ -63,12 +63,12 @@ def objections(item: Object, old: Object | None) -> list[Objection]:
     if old and old.plain == item.plain:
         return []
     earlier = set(_of_object(old)) if old else set()
-    found = [each for each in _of_object(item, old) if each not in earlier]
+    reasons = [objection for objection in _of_object(item, old) if objection not in earlier]
     if old and item.kind == "KubeadmControlPlane":
-        found += _of_kubeadm_update(item, old)
+        reasons += _of_kubeadm_update(item, old)
     elif old and item.kind == "MachineDeployment":
-        found += _of_dropped_labels(item, old)
-    return found
+        reasons += _of_dropped_labels(item, old)
+    return reasons
 
 
 def _of_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
@@ -90,9 +90,14 @@ def _of_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
         yield from _of_machine_deployment(item)
     elif item.kind == "TalosControlPlane":
         yield from _of_talos_control_plane(spec)
-    for path in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
-        for taints in (each for each in ((*path, "taints"), (*path, "spec", "taints")) if at(spec, *each)):
-            yield _gated(("spec", *taints), "MachineTaintPropagation, which is off by default before 1.15")
+    yield from _of_taints(spec)
+
+
+def _of_taints(spec: Any) -> Iterator[Objection]:
+    for parent in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
+        for path in ((*parent, "taints"), (*parent, "spec", "taints")):
+            if at(spec, *path):
+                yield _gated(("spec", *path), "MachineTaintPropagation, which is off by default before 1.15")
 
 
 def _gated(path: Path, gate: str) -> Objection:
@@ -102,12 +107,13 @@ def _gated(path: Path, gate: str) -> Objection:
 def _of_strings(value: Any, path: Path) -> Iterator[Objection]:
     if isinstance(value, str) and not is_open(value):
         written = ".".join(map(str, path))
-        forms = (form for field, form in _FORMS.items() if re.search(field, written))
-        yield from (Objection(path, problem) for pattern, problem in forms if not re.fullmatch(pattern, value))
+        for field, (pattern, problem) in _FORMS.items():
+            if re.search(field, written) and not re.fullmatch(pattern, value):
+                yield Objection(path, problem)
     elif path[-1] not in (*kubeadm.ARGUMENTS, "metadata", "value"):  # their keys are the user's
         children: list[tuple[str | int, Any]] = [*entries(value).items(), *enumerate(items(value))]
-        for key, each in children:
-            yield from _of_strings(each, (*path, key))
+        for key, child in children:
+            yield from _of_strings(child, (*path, key))
 
 
 def _of_labels(spec: Any) -> Iterator[Objection]:
@@ -167,77 +173,97 @@ def _of_alternatives(config: Any, root: Path) -> Iterator[Objection]:
         ([(CLUSTER, "etcd")], "local", "external"),
         ([(JOIN, "discovery", "file", "kubeConfig", "user")], "authProvider", "exec"),
     )
-    for paths, one, other in alternatives:
-        for path in (each for each in paths if at(config, *each, one) and at(config, *each, other)):
-            yield Objection((*root, *path), f"must not have both {one} and {other}")
+    for paths, field, alternative in alternatives:
+        for path in paths:
+            if at(config, *path, field) and at(config, *path, alternative):
+                yield Objection((*root, *path), f"must not have both {field} and {alternative}")
 
 
 def _of_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
     assert item.adapter
-    config, replicas = kubeadm_config(item), at(item.plain, "spec", "replicas")
-    if type(replicas) is int and (replicas < 1 or (replicas % 2 == 0 and not at(config, CLUSTER, "etcd", "external"))):
+    config = kubeadm_config(item)
+    replicas = at(item.plain, "spec", "replicas")
+    runs_etcd = not at(config, CLUSTER, "etcd", "external")
+    if type(replicas) is int and (replicas < 1 or (runs_etcd and replicas % 2 == 0)):
         yield Objection(("spec", "replicas"), "must be positive, and odd unless etcd is external")
     surge = (*item.adapter.strategy_path, "rollingUpdate", "maxSurge")
     if item.root.text(*surge).isdecimal() and item.root.text(*surge) not in ("0", "1"):
         yield Objection(surge, "must be 0 or 1")
-    (path_of_days, days), valid = expiry_days(item), at(config, CLUSTER, "certificateValidityPeriodDays")
-    if type(days) is type(valid) is int and days >= valid:
+    path_of_days, days = expiry_days(item)
+    valid_days = at(config, CLUSTER, "certificateValidityPeriodDays")
+    if type(days) is int and type(valid_days) is int and days >= valid_days:
         yield Objection(path_of_days, "must be less than certificateValidityPeriodDays")
     if item.version == "v1beta1":  # the schema of v1beta2 requires them
         path = item.adapter.infrastructure_path
-        given = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
-        given["apiVersion"] = given["apiVersion"].rpartition("/")[0]
-        yield from (Objection((*path, key), "is missing or incomplete") for key, text in given.items() if not text)
+        reference = {key: item.root.text(*path, key) for key in ("apiVersion", "kind", "name")}
+        reference["apiVersion"] = reference["apiVersion"].rpartition("/")[0]
+        for key, text in reference.items():
+            if not text:
+                yield Objection((*path, key), "is missing or incomplete")
 
 
 def _of_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
-    root = ("spec", "kubeadmConfigSpec", CLUSTER)
-    config, before = kubeadm.without_empty(kubeadm_config(item, old)), kubeadm.without_empty(kubeadm_config(old))
-    for part in (each for each in (CLUSTER, INIT, JOIN) if at(before, each) and not at(config, each)):
-        yield Objection(
-            (*root[:-1], part), "must keep at least one field in a control plane that exists", rule="immutable"
-        )
-    new, was = entries(config, CLUSTER), entries(before, CLUSTER)
-    fixed = "must not change in a control plane that exists"
+    root = ("spec", "kubeadmConfigSpec")
+    config = kubeadm.without_empty(kubeadm_config(item, old))
+    old_config = kubeadm.without_empty(kubeadm_config(old))
+    for part in (CLUSTER, INIT, JOIN):
+        if at(old_config, part) and not at(config, part):
+            problem = "must keep at least one field in a control plane that exists"
+            yield Objection((*root, part), problem, rule="immutable")
     for field in _FIXED_IN_KUBEADM:
-        if new.get(field) != was.get(field):
-            yield Objection(
-                (*root, field), fixed, not any(is_open(each.get(field)) for each in (new, was)), "immutable"
-            )
-    if bool(at(new, "etcd", "external")) != bool(at(was, "etcd", "external")):
-        yield Objection((*root, "etcd"), "must not change between local and external", rule="immutable")
-    tag, former = (numbers(str(at(each, "dns", "imageTag") or "")) for each in (new, was))
-    if tag and former and tag != former and not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
-        if tag < former:
-            yield Objection((*root, "dns", "imageTag"), "must not go back to an older CoreDNS", rule="immutable")
-        elif tag[:3] > _NEWEST_COREDNS:
-            yield Objection((*root, "dns", "imageTag"), "may be too new for the provider to migrate", is_certain=False)
+        value = at(config, CLUSTER, field)
+        old_value = at(old_config, CLUSTER, field)
+        if value != old_value:
+            is_certain = not is_open(value) and not is_open(old_value)  # a variable may stand for the same value
+            problem = "must not change in a control plane that exists"
+            yield Objection((*root, CLUSTER, field), problem, is_certain, "immutable")
+    if bool(at(config, CLUSTER, "etcd", "external")) != bool(at(old_config, CLUSTER, "etcd", "external")):
+        yield Objection((*root, CLUSTER, "etcd"), "must not change between local and external", rule="immutable")
+    if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
+        yield from _of_coredns_update(config, old_config, root)
+
+
+def _of_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[Objection]:
+    path = (CLUSTER, "dns", "imageTag")
+    version = numbers(str(at(config, *path) or ""))
+    old_version = numbers(str(at(old_config, *path) or ""))
+    if not version or not old_version or version == old_version:
+        return
+    if version < old_version:
+        yield Objection((*root, *path), "must not go back to an older CoreDNS", rule="immutable")
+    elif version[:3] > _NEWEST_COREDNS:
+        yield Objection((*root, *path), "may be too new for the provider to migrate", is_certain=False)
 
 
 def _of_machine_deployment(item: Object) -> Iterator[Objection]:
-    spec, template = admitted(item), ("spec", "template", "spec")
+    template = ("spec", "template", "spec")
     if item.root.text("spec", "clusterName") != item.root.text(*template, "clusterName"):
         yield Objection((*template, "clusterName"), "must equal spec.clusterName")
     if not any(entries(item.plain, *template, "bootstrap").values()):
         yield Objection((*template, "bootstrap"), "must have configRef or dataSecretName")
-    if any(
-        each not in _CHECKS and not is_open(each)
-        for each in item.root.text(*_SKIPPED).replace(" ", "").split(",")
-        if each
-    ):
+    skipped = item.root.text(*_SKIPPED).replace(" ", "").split(",")
+    if any(name and name not in _CHECKS and not is_open(name) for name in skipped):
         yield Objection(_SKIPPED, f"must name only {', '.join(sorted(_CHECKS))}")
     update = (*deployment_strategy_path(item.version), "rollingUpdate")
     if at(item.plain, *update, "maxSurge") == 0 and not at(item.plain, *update, "maxUnavailable"):
         yield Objection(update, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
+    yield from _of_selector(item)
+
+
+def _of_selector(item: Object) -> Iterator[Objection]:
+    spec = admitted(item)
+    # The webhook adds the labels that name the MachineDeployment and its cluster.
     labels = entries(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
     wanted = entries(spec, "selector", "matchLabels")
     matches = [labels.get(key) == value or is_open(value) for key, value in wanted.items() if key != CLUSTER_LABEL]
-    for number, each in enumerate(items(spec, "selector", "matchExpressions")):
-        key, operator, values = str(at(each, "key")), at(each, "operator"), items(each, "values")
-        if operator not in (("In", "NotIn") if values else ("Exists", "DoesNotExist")):
-            yield Objection(
-                ("spec", "selector", "matchExpressions", number), "has an operator that does not fit its values"
-            )
+    for number, expression in enumerate(items(spec, "selector", "matchExpressions")):
+        key = str(at(expression, "key"))
+        operator = at(expression, "operator")
+        values = items(expression, "values")
+        fitting_operators = ("In", "NotIn") if values else ("Exists", "DoesNotExist")
+        if operator not in fitting_operators:
+            path = ("spec", "selector", "matchExpressions", number)
+            yield Objection(path, "has an operator that does not fit its values")
         elif key != CLUSTER_LABEL:
             matches.append(meets_expression(labels.get(key), operator, values))
     if not all(matches):
@@ -246,14 +272,10 @@ def _of_machine_deployment(item: Object) -> Iterator[Objection]:
 
 def _of_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
     """A client-side apply removes the whole mapping, with the labels that the webhook added for the selector."""
-    if (
-        old.root.at(*_LABELS)
-        and not item.root.at(*_LABELS)
-        and not item.root.entries("spec", "selector", "matchLabels")
-    ):
-        yield Objection(
-            _LABELS, "also holds the labels of the default selector, so write `labels: {}`", is_certain=False
-        )
+    are_dropped = old.root.at(*_LABELS) and not item.root.at(*_LABELS)
+    if are_dropped and not item.root.entries("spec", "selector", "matchLabels"):
+        problem = "also holds the labels of the default selector, so write `labels: {}`"
+        yield Objection(_LABELS, problem, is_certain=False)
 
 
 def _of_talos_control_plane(spec: Any) -> Iterator[Objection]:
