@@ -36,36 +36,51 @@ def applications(item: Object, context: Context) -> Iterator[Applier]:
     Some template values, and any `templatePatch`, cannot be resolved offline. If they could affect machines, they are
     reported as errors. If not, they are only listed as unread content in `context.elsewhere`.
     """
-    made = list(_made(item, context))
-    if not any(each.judged for applier, _ in made for each in applier.objects):
-        unknown = dict.fromkeys(each for _, open_ in made for each in _unknown(item, open_))
-        context.elsewhere += [Elsewhere(item, text, Node(None, place), _generate(item)) for place, text in unknown]
-    return (_limited(item, open_, applier) for applier, open_ in made)
+    generated = list(_generated(item, context))
+    if not any(_has_judged_objects(applier) for applier, _ in generated):
+        unknown: list[tuple[Place, str]] = []
+        for _, open_options in generated:
+            unknown += _unknown(item, open_options)
+        for place, text in dict.fromkeys(unknown):
+            context.elsewhere.append(Elsewhere(item, text, Node(None, place), _generate(item)))
+    return (_limited(item, open_options, applier) for applier, open_options in generated)
 
 
-def _made(item: Object, context: Context) -> Iterator[tuple[Applier, list[Options]]]:
-    template = item.root.at("spec", "template")
-    if template is None:
-        return
-    made: list[tuple[Node, Values]] = []
-    for generator in item.root.items("spec", "generators"):
-        own = _template(template, generator)
-        made += [(own, values) for values in values_of(generator, {}, context)]
-    bounded(made)
-    for number, (own, values) in enumerate(made):
-        for sign, one in _opened(own.scalars(partial(filled, values=values)), context):
-            open_ = _open_options(one)
-            its = _application(item, _without(one, open_))
-            applier = application(its, context, sign or its.name)
+def _has_judged_objects(applier: Applier) -> bool:
+    return any(item.judged for item in applier.objects)
+
+
+def _generated(item: Object, context: Context) -> Iterator[tuple[Applier, list[Options]]]:
+    """Yield each Application of the set, with the options that were left out because they are unresolved."""
+    for number, (template, values) in enumerate(_templates_with_values(item, context)):
+        filled_template = template.scalars(partial(filled, values=values))
+        for guessed_folder, variant in _opened(filled_template, context):
+            open_options = _open_options(variant)
+            manifest = _application(item, _without(variant, open_options))
+            applier = application(manifest, context, guessed_folder or manifest.name)
             if OPEN.search(applier.realm):  # each set selects its own clusters
                 applier.realm = f"{applier.realm} of {item.name}"
-            if (anywhere := OPEN.search(applier.namespace)) or sign:
-                applier.guess = f"{item.name} {number} {anywhere and sign}"
-            yield applier, open_
+            if OPEN.search(applier.namespace):  # each folder may go to a namespace of its own
+                applier.guess = f"{item.name} {number} {guessed_folder}"
+            elif guessed_folder:
+                applier.guess = f"{item.name} {number}"
+            yield applier, open_options
 
 
-def _unknown(item: Object, open_: list[Options]) -> Iterator[tuple[Place, str]]:
-    for keys, node in open_:
+def _templates_with_values(item: Object, context: Context) -> list[tuple[Node, Values]]:
+    common_template = item.root.at("spec", "template")
+    if common_template is None:
+        return []
+    pairs = []
+    for generator in item.root.items("spec", "generators"):
+        template = _template(common_template, generator)
+        pairs += [(template, values) for values in values_of(generator, {}, context)]
+    bounded(pairs)
+    return pairs
+
+
+def _unknown(item: Object, open_options: list[Options]) -> Iterator[tuple[Place, str]]:
+    for keys, node in open_options:
         yield node.place, f"{keys[-1]} of its template has values that are not in this tree"
     if patch := item.root.at("spec", "templatePatch"):
         yield patch.place, "templatePatch may change what its Applications apply"
@@ -75,20 +90,20 @@ def _generate(item: Object) -> str:
     return f"argocd appset generate {shell.path(item.path)}"
 
 
-def _limited(item: Object, open_: list[Options], applier: Applier) -> Applier:
+def _limited(item: Object, open_options: list[Options], applier: Applier) -> Applier:
     """Add a finding to a generated Application (`applier`) for each part of its ApplicationSet that cannot be resolved
     offline.
 
     Return the Application. It gets no findings if it has no objects that `verify` checks. The findings are the same for
     all Applications of the set, so that they are merged in the report.
     """
-    if any(each.judged for each in applier.objects):
+    if _has_judged_objects(applier):
         unread = [
             finding("unread", item, place, f"{text}, and verify does not follow it", next=_generate(item))
-            for place, text in _unknown(item, open_)
+            for place, text in _unknown(item, open_options)
         ]
         applier.builds = [replace(build, problems=[*build.problems, *unread]) for build in applier.builds]
-    applier.elsewhere = next((text for _, text in _unknown(item, open_)), "")
+    applier.elsewhere = next((text for _, text in _unknown(item, open_options)), "")
     return applier
 
 
@@ -103,10 +118,13 @@ def _open_options(template: Node) -> list[Options]:
     """Return the options (`kustomize`, `helm` and so on) of an ApplicationSet's sources that still contain a `{{ }}`
     placeholder.
     """
-    found = [
-        ((*keys, key), node) for keys in _sources(template) for key in CHANGING if (node := template.at(*keys, key))
-    ]
-    return [(keys, node) for keys, node in found if OPEN.search(json.dumps(node.plain()))]
+    options: list[Options] = []
+    for source in _sources(template):
+        for key in CHANGING:
+            node = template.at(*source, key)
+            if node and OPEN.search(json.dumps(node.plain())):
+                options.append(((*source, key), node))
+    return options
 
 
 def _without(template: Node, options: list[Options]) -> Node:
@@ -127,8 +145,10 @@ def _application(item: Object, template: Node) -> Object:
 
 def _template(template: Node, generator: Node) -> Node:
     """Return the ApplicationSet's template, merged with the generator's own template if it has one."""
-    own = next((each.at("template") for each in generator.entries().values() if each.at("template")), None)
-    return _over(template, own) if own is not None else template
+    for settings in generator.entries().values():
+        if override := settings.at("template"):
+            return _over(template, override)
+    return template
 
 
 def _over(below: Node, above: Node) -> Node:
@@ -153,7 +173,8 @@ def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
         path = template.text(*keys, "path")
         context.anywhere |= path.startswith("{{") and context.is_ours(template.text(*keys, "repoURL"))
         if OPEN.search(path) and (fits := context.places.matching(OPEN.sub("*", path))):
-            yield from ((found, _with(template, (*keys, "path"), Node(found, template.place))) for found, _ in fits)
+            for folder, _ in fits:
+                yield folder, _with(template, (*keys, "path"), Node(folder, template.place))
             return
     yield "", template
 

@@ -25,9 +25,12 @@ class Spot:
     """
 
     def __init__(self, paths: Iterable[str]) -> None:
-        found = [PurePath(os.path.splitext(path)[0]) for path in paths]
-        self._folders = {folder for path in found for folder in (path, *path.parents)}
-        self._names = {name for path in found for name in path.parts}
+        self._folders: set[PurePath] = set()
+        self._names: set[str] = set()
+        for path in paths:
+            stem = PurePath(os.path.splitext(path)[0])
+            self._folders.update((stem, *stem.parents))
+            self._names.update(stem.parts)
 
     def nearness(self, other: "Spot") -> tuple[int, int]:
         """Return how close two paths in the repository are: (folders in common, names in common).
@@ -62,11 +65,16 @@ class ArgoCds:
 
     def __init__(self, appliers: list[Applier], documents: list[Node], written: list[Object]) -> None:
         self._appliers = appliers
-        self._found: dict[tuple[ArgoCd | None, str], list[Node]] = {}
-        patches = [*filter(_is_config, written)]
-        self.known = [ArgoCd(each, item) for each in appliers for item in _configs(each, patches)]
-        claimed = {path for each in self.known for path in each.files} if len(self.known) > 1 else set[str]()
-        self._documents = [each for each in documents if each.place.path not in claimed]
+        self._settings: dict[tuple[ArgoCd | None, str], list[Node]] = {}
+        patches = [item for item in written if _is_config(item)]
+        self.known: list[ArgoCd] = []
+        for applier in appliers:
+            self.known += [ArgoCd(applier, config) for config in _configs(applier, patches)]
+        claimed: set[str] = set()
+        if len(self.known) > 1:  # the files of one instance must not configure another
+            for instance in self.known:
+                claimed |= instance.files
+        self._documents = [document for document in documents if document.place.path not in claimed]
 
     def of(self, applier: Applier, item: Object) -> list[ArgoCd | None]:
         """Return the Argo CD instances that may sync this object.
@@ -77,24 +85,25 @@ class ArgoCds:
         """
         if len(self.known) < 2:
             return [*self.known] or [None]
-        namespace, spot = applier.by.namespace if applier.by else "", _spot(applier, item)
+        namespace = applier.by.namespace if applier.by else ""
+        spot = _spot(applier, item)
 
-        def fit(one: ArgoCd) -> tuple[bool | int, ...]:
-            beside = same_namespace(one.config.namespace, namespace)
-            return one.by.realm == applier.seat, beside, *one.spot.nearness(spot), one.by.reached
+        def fit(instance: ArgoCd) -> tuple[bool | int, ...]:
+            beside = same_namespace(instance.config.namespace, namespace)
+            return instance.by.realm == applier.seat, beside, *instance.spot.nearness(spot), instance.by.reached
 
         return [*_best(self.known, fit)]
 
-    def settings(self, one: ArgoCd | None, key: str) -> list[Node]:
-        """Return every definition of the setting `key` for the Argo CD instance `one`, those in its argocd-cm first."""
-        if (one, key) not in self._found:
-            if one is None:
-                found = settings_of(self._documents, key)
+    def settings(self, instance: ArgoCd | None, key: str) -> list[Node]:
+        """Return every definition of the setting `key` for an instance, those in its argocd-cm first."""
+        if (instance, key) not in self._settings:
+            if instance is None:
+                nodes = settings_of(self._documents, key)
             else:
-                others = [node for node in self.settings(None, key) if self._may_configure(one, node.place.path)]
-                found = [*settings_of([one.config.root], key), *others]
-            self._found[one, key] = found
-        return self._found[one, key]
+                nodes = settings_of([instance.config.root], key)
+                nodes += [node for node in self.settings(None, key) if self._may_configure(instance, node.place.path)]
+            self._settings[instance, key] = nodes
+        return self._settings[instance, key]
 
     def _may_configure(self, instance: ArgoCd, path: str) -> bool:
         """Return whether the settings in a file may reach the instance."""
@@ -120,7 +129,7 @@ class ArgoCds:
 
     def _nearest(self, path: str) -> list[ArgoCd]:
         spot = Spot([path])
-        return _best(self.known, lambda one: one.spot.nearness(spot))
+        return _best(self.known, lambda instance: instance.spot.nearness(spot))
 
 
 def _best(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
@@ -128,9 +137,9 @@ def _best(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list
 
     If several tie, return all of them.
     """
-    fits = {each: fit(each) for each in known}
-    best = max(fits.values())
-    return [each for each, its in fits.items() if its == best]
+    scores = {instance: fit(instance) for instance in known}
+    best = max(scores.values())
+    return [instance for instance, score in scores.items() if score == best]
 
 
 def _is_config(item: Object) -> bool:
@@ -148,7 +157,10 @@ def _configs(applier: Applier, patches: list[Object]) -> list[Object]:
 
 def settings_of(documents: list[Node], key: str) -> list[Node]:
     """Return every definition of an Argo CD setting in the documents: ConfigMaps, patches and Helm values."""
-    return [each for node in documents for each in _values(node, key)]
+    definitions: list[Node] = []
+    for document in documents:
+        definitions += _values(document, key)
+    return definitions
 
 
 def _values(node: Node, key: str) -> Iterator[Node]:

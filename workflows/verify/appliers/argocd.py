@@ -48,20 +48,31 @@ def application(item: Object, context: Context, sign: str = "") -> Applier:
     warn about it.
     """
     spec = item.root.at("spec") or item.root
-    builds = [build for source in _sources(spec) if (build := _build(item, source, spec, context)) is not None]
-    target = spec.text("destination", "server") or spec.text("destination", "name")
-    label, namespace = f"Application {item.name}", spec.text("destination", "namespace")
-    realm = "" if target in ITSELF else f"{target} {sign}" if "{{" in target else target  # unresolved: any cluster
+    builds = []
+    for source in _sources(spec):
+        if build := _build(item, source, spec, context):
+            builds.append(build)
+    realm = spec.text("destination", "server") or spec.text("destination", "name")
+    if realm in ITSELF:
+        realm = ""
+    elif "{{" in realm:  # unresolved, so each generated Application may have another cluster
+        realm = f"{realm} {sign}"
+    label = f"Application {item.name}"
+    namespace = spec.text("destination", "namespace")
     return Applier(label, Engine.ARGO_CD, _without_replaced(builds), item, namespace, realm, sign=sign)
 
 
 def _without_replaced(builds: list[Build]) -> list[Build]:
     """Keep only the last definition of an object that several sources define, as Argo CD does. Users rely on this."""
-    last = {item.key: number for number, build in enumerate(builds) for item in build.objects}
-    return [
-        replace(build, objects=[item for item in build.objects if last[item.key] == number])
-        for number, build in enumerate(builds)
-    ]
+    last_source = {}
+    for number, build in enumerate(builds):
+        for item in build.objects:
+            last_source[item.key] = number
+    reduced = []
+    for number, build in enumerate(builds):
+        kept = [item for item in build.objects if last_source[item.key] == number]
+        reduced.append(replace(build, objects=kept))
+    return reduced
 
 
 def _sources(spec: Node) -> list[Node]:
@@ -71,7 +82,8 @@ def _sources(spec: Node) -> list[Node]:
 
 
 def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | None:
-    url, path = source.text("repoURL"), source.text("path")
+    url = source.text("repoURL")
+    path = source.text("path")
     if chart := source.at("chart"):
         context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _manifests(item), is_chart=True))
         return None
@@ -91,7 +103,7 @@ def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | 
     if plugin := source.at("plugin"):
         text = f"the plugin {plugin.text('name') or 'that Argo CD finds'} may change what is in {folder}"
         build = replace(build, problems=[*build.problems, *_unread(build, item, plugin, text)], by_plugin=True)
-        if not any(each.judged for each in build.objects):
+        if not any(built.judged for built in build.objects):
             context.elsewhere.append(Elsewhere(item, f"what a plugin makes of {path}", plugin, _manifests(item)))
     return build
 
@@ -113,7 +125,7 @@ def _read(item: Object, source: Node, spec: Node, folder: str, context: Context)
     if kind == "kustomize" and context.kustomized(folder):
         return context.builder.build(folder, _overlay(source, folder, context), prints=_printed(item))
     build = _directory(item, source, folder, context)
-    if kind == "kustomize" and any(each.judged for each in build.objects):
+    if kind == "kustomize" and any(built.judged for built in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
         build.problems.append(finding("build", item, source.value[kind].place, text))
     return build
@@ -126,13 +138,16 @@ def _kind(source: Node, folder: str, context: Context) -> str:
     that type, the caller reads it as plain files.
     """
     for kind in ("kustomize", "helm", "directory"):
-        if any(each.value for each in source.entries(kind).values()):
+        if any(option.value for option in source.entries(kind).values()):
             return kind
     return "kustomize" if context.kustomized(folder) else "helm"
 
 
 def _overlay(source: Node, folder: str, context: Context) -> Overlay | None:
-    overlay = {key: node for key in OVERLAID if (node := source.at("kustomize", key))}
+    overlay = {}
+    for key in OVERLAID:
+        if node := source.at("kustomize", key):
+            overlay[key] = node
     if "components" in overlay and source.text("kustomize", "ignoreMissingComponents") == "True":
         overlay["components"] = context.there(overlay["components"], folder)
     return overlay or None
@@ -140,17 +155,18 @@ def _overlay(source: Node, folder: str, context: Context) -> Overlay | None:
 
 def _directory(item: Object, source: Node, folder: str, context: Context) -> Build:
     """Build a directory source from plain files. For a duplicate object, Argo CD applies the last one and warns."""
-    how = folder, *(source.text("directory", key) for key in ("recurse", "include", "exclude"))
-    if how not in context.folders:
-        context.folders[how] = _read_files(how, context)
-    build = replace(context.folders[how], problems=list(context.folders[how].problems))
+    selection = folder, *(source.text("directory", key) for key in ("recurse", "include", "exclude"))
+    if selection not in context.folders:
+        context.folders[selection] = _read_files(selection, context)
+    build = replace(context.folders[selection], problems=list(context.folders[selection].problems))
     if jsonnet := source.at("directory", "jsonnet"):
         build.partial = True
         build.problems += _unread(build, item, jsonnet, f"what the Jsonnet files of {folder} make is not known here")
-    for path in _chosen(how, context.jsonnet):
+    for path in _chosen(selection, context.jsonnet):
         context.elsewhere.append(Elsewhere(item, f"what {path} makes", source, _manifests(item)))
     if not source.at("plugin"):
-        build.problems += [each for path in sorted(build.files) for each in _refused(path, context)]
+        for path in sorted(build.files):
+            build.problems += _refused(path, context)
     return build
 
 
@@ -160,31 +176,37 @@ def _refused(path: str, context: Context) -> Iterator[Finding]:
     Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
     files.
     """
-    found = [replace(each, level=Level.ERROR) for each in context.sources.problems.get(path, [])]
+    errors = [replace(problem, level=Level.ERROR) for problem in context.sources.problems.get(path, [])]
     for document in context.sources.documents(path) or []:
         lacks = [key for key in ("apiVersion", "kind") if not document.text(key)]
         if lacks and document.at("metadata"):
             text = f"has no {lacks[0]}, must have one: Argo CD applies this file"
-            found.append(finding("build", path, document.place, text))
-    if found and (context.sources.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
-        yield from found
+            errors.append(finding("build", path, document.place, text))
+    if errors and (context.sources.is_manifest(path) or os.path.basename(path) in FILE_NAMES):
+        yield from errors
 
 
-def _chosen(how: tuple[str, ...], paths: list[str]) -> Iterator[str]:
-    folder, recurse, include, exclude = how
+def _chosen(selection: tuple[str, ...], paths: list[str]) -> Iterator[str]:
+    folder, recurse, include, exclude = selection
     for path in below(folder, paths):
         inside = os.path.relpath(path, folder)
         if ("/" not in inside or recurse == "True") and _fits(include or "*", inside) and not _fits(exclude, inside):
             yield path
 
 
-def _read_files(how: tuple[str, ...], context: Context) -> Build:
-    folder = how[0]
-    paths = [path for path in _chosen(how, context.walked(folder)) if SKIPPED not in str(context.sources.text(path))]
-    there: dict[Identity, Object] = {}
-    twice = appended(there, [item for path in paths for item in context.sources.objects(path)])
-    problems = [finding("twice", again, again.root.place, f"is in {folder} twice: {text}") for again, text in twice]
-    return Build(folder, list(there.values()), problems=problems, files=set(paths))
+def _read_files(selection: tuple[str, ...], context: Context) -> Build:
+    folder = selection[0]
+    paths = set()
+    objects = []
+    for path in _chosen(selection, context.walked(folder)):
+        if SKIPPED not in str(context.sources.text(path)):
+            paths.add(path)
+            objects += context.sources.objects(path)
+    by_identity: dict[Identity, Object] = {}
+    problems = []
+    for duplicate, text in appended(by_identity, objects):
+        problems.append(finding("twice", duplicate, duplicate.root.place, f"is in {folder} twice: {text}"))
+    return Build(folder, list(by_identity.values()), problems=problems, files=paths)
 
 
 def _fits(pattern: str, path: str) -> bool:
@@ -192,13 +214,12 @@ def _fits(pattern: str, path: str) -> bool:
     parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _EITHER.split(pattern)]
     if prod(map(len, parts)) > CHOICES:
         raise TooMany(f"{CHOICES:,} choices in one pattern")
-    return any(fnmatchcase(path, "".join(each)) for each in product(*parts))
+    return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
 
 
 def _release(item: Object, source: Node, spec: Node, folder: str, context: Context) -> Release:
-    files = [
-        (each, _values_file(str(each.value), folder, spec, context)) for each in source.items("helm", "valueFiles")
-    ]
+    entries = source.items("helm", "valueFiles")
+    files = [(entry, _values_file(str(entry.value), folder, spec, context)) for entry in entries]
     optional = source.text("helm", "ignoreMissingValueFiles") == "True"
     texts = context.values(item, files, _manifests(item), optional=optional)
     values = source.at("helm", "valuesObject")
@@ -226,7 +247,7 @@ def _values_file(name: str, folder: str, spec: Node, context: Context) -> str | 
     if name[:1] not in ("$", "/"):
         return os.path.normpath(f"{folder}/{name}")
     ref, _, path = name.removeprefix("$").partition("/")
-    urls = (each.text("repoURL") for each in spec.items("sources") if each.text("ref") == ref)
+    urls = (source.text("repoURL") for source in spec.items("sources") if source.text("ref") == ref)
     return context.places.file(path) if not ref or any(map(context.is_ours, urls)) else None
 
 
@@ -239,6 +260,6 @@ def _printed(item: Object) -> str:
 
 
 def _unread(build: Build, item: Object, at: Node, text: str) -> list[Finding]:
-    judged = [str(each) for each in build.objects if each.judged]
+    judged = [str(built) for built in build.objects if built.judged]
     message = f"{text} ({few(judged)}), and verify does not follow it"
     return [finding("unread", item, at.place, message, next=_manifests(item))] if judged else []

@@ -67,33 +67,44 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
 
     The search starts from `first`: the manifests as read from the files, before Argo CD or Flux patches them.
     """
-    arrivals = [
-        Arrival(item, each.objects, *_begins(each, item)) for each in first for item in each.objects if is_applier(item)
-    ]
+    arrivals = []
+    for applier in first:
+        for item in filter(is_applier, applier.objects):
+            arrivals.append(Arrival(item, applier.objects, *_begins(applier, item)))
     reader = _Reader(context)
-    brought = {
-        below.place
-        for each in arrivals
-        for _, children in reader.read(each)
-        for below in children
-        if below.place != each.place
-    }
-    trees: dict[Arrival, list[tuple[Applier, Arrival]]] = {}
+    roots = []
+    visited: list[Arrival] = []
+    for start, descendants in _walks(arrivals, reader).items():
+        appliers = [applier for applier, _ in descendants]
+        has_children = any(arrival is not start for _, arrival in descendants)
+        roots.append(Root(start.item, start.home, start.start, appliers, has_children))
+        visited += [arrival for _, arrival in descendants]
+    context.elsewhere = reader.elsewhere(visited)
+    return list(_with_sites(roots))
+
+
+def _walks(arrivals: list[Arrival], reader: "_Reader") -> dict[Arrival, list[tuple[Applier, Arrival]]]:
+    """Return each top-level arrival, with everything that it leads to."""
+    nested: set[Place] = set()
+    for arrival in arrivals:
+        for _, children in reader.read(arrival):
+            nested.update(child.place for child in children if child.place != arrival.place)
+    walks = {}
     reached: set[Place] = set()
-    for start in sorted(arrivals, key=lambda each: each.place in brought):
-        if start.place not in brought or start.place not in reached:  # appliers can form a cycle
-            trees[start] = list(reader.reach(start))
-            reached |= {each.place for _, each in trees[start]}
-    context.elsewhere = reader.elsewhere(each for found in trees.values() for _, each in found)
-    roots = [
-        Root(at.item, at.home, at.start, [applier for applier, _ in found], any(each is not at for _, each in found))
-        for at, found in trees.items()
-    ]
-    return [
-        replace(applier, realm=f"{site} {applier.realm}", seat=f"{site} {applier.seat}", home=site or root.home)
-        for root, site in sites(roots).items()
-        for applier in root.appliers
-    ]
+    for start in sorted(arrivals, key=lambda arrival: arrival.place in nested):
+        # In a cycle all are nested, so the first that no walk has reached stands for the top.
+        if start.place not in nested or start.place not in reached:
+            walks[start] = list(reader.reach(start))
+            reached.update(arrival.place for _, arrival in walks[start])
+    return walks
+
+
+def _with_sites(roots: list[Root]) -> Iterator[Applier]:
+    """Yield the appliers with their clusters qualified by their management cluster."""
+    for root, site in sites(roots).items():
+        home = site or root.home
+        for applier in root.appliers:
+            yield replace(applier, realm=f"{site} {applier.realm}", seat=f"{site} {applier.seat}", home=home)
 
 
 def _begins(first: Applier, item: Object) -> tuple[str, str]:
@@ -126,14 +137,14 @@ class _Reader:
             if len(self._read) == MOST:
                 raise TooMany(f"{MOST:,} Applications, Kustomizations and HelmReleases")
             self._context.elsewhere = []
-            found = [
-                (applier, [Arrival(item, applier.objects) for item in applier.objects if is_applier(item)])
-                for applier in _appliers(arrival, self._context)
-            ]
-            unread = {id(each.by): each.what for each in reversed(self._context.elsewhere)}
-            for applier, _ in found:
-                applier.elsewhere = applier.elsewhere or unread.get(id(applier.by), "")
-            self._read[key] = arrival, found, self._context.elsewhere
+            appliers = list(_appliers(arrival, self._context))
+            first_unread = {id(source.by): source.what for source in reversed(self._context.elsewhere)}
+            brought: Brought = []
+            for applier in appliers:
+                applier.elsewhere = applier.elsewhere or first_unread.get(id(applier.by), "")
+                children = [Arrival(item, applier.objects) for item in applier.objects if is_applier(item)]
+                brought.append((applier, children))
+            self._read[key] = arrival, brought, self._context.elsewhere
         return self._read[key][1]
 
     def reach(self, start: Arrival) -> Iterator[tuple[Applier, Arrival]]:
@@ -143,20 +154,24 @@ class _Reader:
         One that applies itself is yielded once.
         """
         seen = set[tuple[Place, str, str]]()
-        ahead = [(start, frozenset((start.place,)), "")]
-        for each, above, cluster in ahead:
-            for applier, children in self.read(each):
+        queue = [(start, frozenset((start.place,)), "")]
+        for arrival, ancestors, cluster in queue:
+            for applier, children in self.read(arrival):
                 realm = f"{cluster} {applier.realm}".strip()
-                yield replace(applier, realm=realm, seat=cluster), each
-                for below in children:
-                    key = below.place, below.content, realm
-                    if below.place not in above and key not in seen:
+                yield replace(applier, realm=realm, seat=cluster), arrival
+                for child in children:
+                    key = child.place, child.content, realm
+                    if child.place not in ancestors and key not in seen:
                         seen.add(key)
-                        ahead.append((below, above | {below.place}, realm))
+                        queue.append((child, ancestors | {child.place}, realm))
 
     def elsewhere(self, arrivals: Iterable[Arrival]) -> list[Elsewhere]:
-        found = (each for one in arrivals for each in self._read[id(one.item.root), id(one.around)][2])
-        return list({(each.by.root.place, each.what): each for each in found}.values())
+        unique = {}
+        for arrival in arrivals:
+            _, _, sources = self._read[id(arrival.item.root), id(arrival.around)]
+            for source in sources:
+                unique[source.by.root.place, source.what] = source
+        return list(unique.values())
 
 
 def _appliers(arrival: Arrival, context: Context) -> Iterator[Applier]:

@@ -58,7 +58,7 @@ class Context:
 
     def _named(self, items: list[Object], entry: Node) -> list[Object]:
         if id(items) not in self._indexes:  # the index keeps the list, so its id is not reused
-            self._indexes[id(items)] = items, grouped((item.key[1::2], item) for item in items)
+            self._indexes[id(items)] = items, grouped(((item.kind, item.name), item) for item in items)
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
 
     def referred(self, entry: Node, by: Object, around: list[Object]) -> Object | None:
@@ -69,14 +69,14 @@ class Context:
         with `by`. Then prefer the one whose file is nearest to the file of `by`.
         """
         named = self._named(around, entry) or self._named(self.known, entry)
-        found = [item for item in named if item.namespace in ("", by.namespace)]
-        return max(found, key=lambda item: _nearness(item.path, by.path), default=None)
+        candidates = [item for item in named if item.namespace in ("", by.namespace)]
+        return max(candidates, key=lambda item: _nearness(item.path, by.path), default=None)
 
     @cached_property
     def repositories(self) -> dict[tuple[str, str], str]:
         """Return the URL of each Flux source, by (kind, name)."""
-        found = (item for item in self.known if item.group == FLUX_SOURCE)
-        return {(item.kind, item.name): item.root.text("spec", "url") for item in found}
+        sources = (item for item in self.known if item.group == FLUX_SOURCE)
+        return {(item.kind, item.name): item.root.text("spec", "url") for item in sources}
 
     @cached_property
     def pinned(self) -> set[tuple[str, str]]:
@@ -91,13 +91,15 @@ class Context:
         clusters.
         """
         patched = {item.root.place: item for item in reversed(self.known) if item.group == FLUX_SOURCE}
-        found = grouped(((item.kind, item.name), item.root.text("spec", "ignore")) for item in patched.values())
-        return {source: candidates[0] for source, candidates in found.items() if len(set(candidates)) == 1}
+        by_source = grouped(((item.kind, item.name), item.root.text("spec", "ignore")) for item in patched.values())
+        return {source: candidates[0] for source, candidates in by_source.items() if len(set(candidates)) == 1}
 
     @cached_property
     def _addresses(self) -> set[str]:
-        named = (url for item in self.known for url in _repo_urls(item))
-        return {address(url) for url in (*named, *self.repositories.values()) if url}
+        urls = list(self.repositories.values())
+        for item in self.known:
+            urls += _repo_urls(item)
+        return {address(url) for url in urls if url}
 
     @property
     def remotes(self) -> set[str]:
@@ -147,8 +149,11 @@ class Context:
 
         This implements the option `ignoreMissingComponents`.
         """
-        found = [each for each in components.items() if self.kustomized(os.path.normpath(f"{folder}/{each.value}"))]
-        return Node(found, components.place)
+        existing = []
+        for entry in components.items():
+            if self.kustomized(os.path.normpath(f"{folder}/{entry.value}")):
+                existing.append(entry)
+        return Node(existing, components.place)
 
     def kustomized(self, folder: str) -> bool:
         return self.sources.kustomization(folder) is not None
@@ -159,7 +164,11 @@ class Context:
 
     @cached_property
     def _below(self) -> dict[str, list[str]]:
-        return grouped((at, path) for path in (*self.paths, *self._hidden) for at in (".", *trail_of(path)[:-1]))
+        by_folder: dict[str, list[str]] = {}
+        for path in (*self.paths, *self._hidden):
+            for folder in (".", *trail_of(path)[:-1]):
+                by_folder.setdefault(folder, []).append(path)
+        return by_folder
 
     @cached_property
     def _hidden(self) -> list[str]:
@@ -175,22 +184,22 @@ def _has_others(source: Object) -> bool:
 
     It may if the source pins a revision, follows a non-default branch or includes other repositories.
     """
-    stays = any(source.root.at("spec", "ref", key) for key in ("tag", "semver", "commit", "name"))
-    aside = source.name != OWN and source.root.text("spec", "ref", "branch") not in MOVING
-    return stays or aside or bool(source.root.items("spec", "include"))
+    is_pinned = any(source.root.at("spec", "ref", key) for key in ("tag", "semver", "commit", "name"))
+    follows_other_branch = source.name != OWN and source.root.text("spec", "ref", "branch") not in MOVING
+    return is_pinned or follows_other_branch or bool(source.root.items("spec", "include"))
 
 
-def _nearness(one: str, other: str) -> tuple[int, int]:
-    """Return a sort key that is larger the closer file `one` is to file `other`.
+def _nearness(path: str, other: str) -> tuple[int, int]:
+    """Return a sort key that is larger the closer file `path` is to file `other`.
 
-    The number of shared parent folders counts first. On a tie, a less deeply nested `one` is closer.
+    The number of shared parent folders counts first. On a tie, a less deeply nested `path` is closer.
     """
-    above = set(PurePath(one).parents)
-    return len(above.intersection(PurePath(other).parents)), -len(above)
+    parents = set(PurePath(path).parents)
+    return len(parents.intersection(PurePath(other).parents)), -len(parents)
 
 
 def _repo_urls(item: Object) -> Iterator[str]:
     """Yield the repository URLs of an Application or of an ApplicationSet's template."""
     for spec in (("spec",), ("spec", "template", "spec")):
         yield item.root.text(*spec, "source", "repoURL")
-        yield from (each.text("repoURL") for each in item.root.items(*spec, "sources"))
+        yield from (source.text("repoURL") for source in item.root.items(*spec, "sources"))

@@ -20,7 +20,7 @@ from workflows.verify.objects import FLUX, Object
 from workflows.yamls.located import Node, written
 
 WRITTEN = {
-    **{"targetNamespace": "namespace"},
+    "targetNamespace": "namespace",
     **{key: key for key in ("namePrefix", "nameSuffix", "images", "patches", "patchesJson6902", "components")},
 }
 """Maps a Flux Kustomization's spec keys to the kustomization.yaml keys that Flux writes them to."""
@@ -38,14 +38,17 @@ def kustomization(item: Object, around: list[Object], context: Context) -> Appli
     """
     path = item.root.text("spec", "path") or "."
     builds = _builds(item, path, around, context)
-    namespace, realm = item.root.text("spec", "targetNamespace"), _kubeconfig(item)
+    namespace = item.root.text("spec", "targetNamespace")
+    realm = _kubeconfig(item)
     return Applier(f"Kustomization {item.name}", Engine.FLUX, builds, item, namespace, realm)
 
 
 def _kubeconfig(item: Object) -> str:
     """Return the name of the kubeconfig Secret or ConfigMap, which identifies the target cluster. Empty if none."""
-    to = item.root.at("spec", "kubeConfig")
-    name = (to.text("secretRef", "name") or to.text("configMapRef", "name")) if to else ""
+    config = item.root.at("spec", "kubeConfig")
+    if config is None:
+        return ""
+    name = config.text("secretRef", "name") or config.text("configMapRef", "name")
     return f"{item.namespace}/{name}" if name and item.namespace else name
 
 
@@ -59,14 +62,15 @@ def _builds(item: Object, path: str, around: list[Object], context: Context) -> 
     A missing path is an error. A path in another repository is not built, but added to `context.elsewhere`.
     """
     source = _source(item)
-    url, named = context.repositories.get(source, ""), item.root.at("spec", "path")
-    if named and source not in context.pinned and (build := context.gone(item, named, url)):
+    url = context.repositories.get(source, "")
+    path_node = item.root.at("spec", "path")
+    if path_node and source not in context.pinned and (build := context.gone(item, path_node, url)):
         return [build]
     if _is_ours(item, path, context) and (folder := context.places.find(path)):
         return [_built_from(item, folder, around, context)]
-    what = f"{path} of {' '.join(source).strip() or 'another source'}"
+    description = f"{path} of {' '.join(source).strip() or 'another source'}"
     at = item.root.nearest("spec", "sourceRef")[0]
-    context.elsewhere.append(Elsewhere(item, what, at, _looked_at(item, source[0], url)))
+    context.elsewhere.append(Elsewhere(item, description, at, _looked_at(item, source[0], url)))
     return []
 
 
@@ -82,11 +86,12 @@ def _is_ours(item: Object, path: str, context: Context) -> bool:
         return address(url) in context.remotes
     if name in (OWN, ""):
         return True
-    own = {address(url) for (_, other), url in context.repositories.items() if other == OWN}
-    if url and own and address(url) not in own:
+    bootstrap_addresses = {address(url) for (_, other), url in context.repositories.items() if other == OWN}
+    if url and bootstrap_addresses and address(url) not in bootstrap_addresses:
         return False
     if os.path.normpath(path) != ".":
         return True
+    # Every repository has a root, so only another path of the same source can tell.
     return kind == "GitRepository" and any(_leads_here(other, source, context) for other in context.known)
 
 
@@ -103,19 +108,22 @@ def _built_from(item: Object, folder: str, around: list[Object], context: Contex
     if "components" in overlay and item.root.text("spec", "ignoreMissingComponents") == "True":
         overlay["components"] = context.there(overlay["components"], folder)
     content = None if context.kustomized(folder) else _generated(item, folder, context)
-    made = context.flux_builder.build(folder, overlay or None, content, _printed(item, folder))
-    build = replace(made, objects=list(made.objects), problems=list(made.problems))
-    for which in ("labels", "annotations"):
-        pairs = item.root.entries("spec", "commonMetadata", which)
-        build.objects = [transforms.with_pairs(each, which, pairs) for each in build.objects]
+    cached = context.flux_builder.build(folder, overlay or None, content, _printed(item, folder))
+    build = replace(cached, objects=list(cached.objects), problems=list(cached.problems))
+    for field in ("labels", "annotations"):
+        pairs = item.root.entries("spec", "commonMetadata", field)
+        build.objects = [transforms.with_pairs(built, field, pairs) for built in build.objects]
     _substitute(item, build, around, context)
     return build
 
 
 def _overlay(item: Object) -> Overlay:
-    overlay = {to: node for key, to in WRITTEN.items() if (node := item.root.at("spec", key))}
+    overlay = {}
+    for flux_key, kustomize_key in WRITTEN.items():
+        if node := item.root.at("spec", flux_key):
+            overlay[kustomize_key] = node
     if strategic := item.root.at("spec", "patchesStrategicMerge"):  # Flux has objects here, kustomize has strings
-        inline = [Node({"patch": each}, each.place) for each in strategic.items()]
+        inline = [Node({"patch": patch}, patch.place) for patch in strategic.items()]
         overlay["patches"] = Node([*item.root.items("spec", "patches"), *inline], strategic.place)
     return overlay
 
@@ -126,30 +134,39 @@ def _generated(item: Object, folder: str, context: Context) -> Node:
     It lists all YAML files. A subfolder with its own kustomization is listed as one entry, in place of its files.
     """
     depth = len(PurePath(f"./{item.root.text('spec', 'path')}").parts)
-    root, ignore = os.path.normpath(folder + "/.." * depth), context.ignores.get(_source(item), "")
-    there = (path for path in context.walked(folder) if path.endswith(YAML))
-    files = [path for path in there if not is_ignored(path, root, ignore, context.sources)]
-    trails = ([os.path.normpath(f"{folder}/{at}") for at in trail_of(os.path.relpath(path, folder))] for path in files)
-    entries = (next(filter(context.kustomized, above), path) for *above, path in trails)
-    resources = dict.fromkeys(os.path.relpath(each, folder) for each in entries)
-    return written({"resources": list(resources)}, item.place("spec", "path"))
+    root = os.path.normpath(folder + "/.." * depth)
+    ignore = context.ignores.get(_source(item), "")
+    resources = []
+    for path in context.walked(folder):
+        if path.endswith(YAML) and not is_ignored(path, root, ignore, context.sources):
+            resources.append(_resource_for(path, folder, context))
+    return written({"resources": list(dict.fromkeys(resources))}, item.place("spec", "path"))
+
+
+def _resource_for(path: str, folder: str, context: Context) -> str:
+    """Return the file's outermost subfolder with a kustomization, or else the file, relative to `folder`."""
+    *subfolders, file = trail_of(os.path.relpath(path, folder))
+    for subfolder in subfolders:
+        if context.kustomized(os.path.normpath(f"{folder}/{subfolder}")):
+            return subfolder
+    return file
 
 
 def _substitute(item: Object, build: Build, around: list[Object], context: Context) -> None:
-    found = [
+    sources = [
         (entry, context.referred(entry, item, around))
         for entry in item.root.items("spec", "postBuild", "substituteFrom")
     ]
-    variables = Variables(item.root, found)
+    variables = Variables(item.root, sources)
     if item.root.at("spec", "postBuild"):
         build.unfilled = build.objects
-        build.supplied = found
-    build.objects = [variables.put_into(each) for each in build.objects]
+        build.supplied = sources
+    build.objects = [variables.put_into(built) for built in build.objects]
     build.unresolved = variables.unresolved
     for node in variables.broken:
         text = "`${` starts no valid variable, so Flux fails; write `$${`, or turn substitution off for the object"
         build.problems.append(finding("build", item, node.place, text))
-    report = finding if any(each.judged for each in build.objects) else warning
+    report = finding if any(built.judged for built in build.objects) else warning
     for name, node in variables.unset.items():
         text = f"{name} has no value and no default, so Flux 2.9 and later fail; set it, or write `$${{{name}}}`"
         build.problems.append(report("build", item, node.place, text))
@@ -167,18 +184,18 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
     namespace = item.root.text("spec", "targetNamespace") or item.namespace
     chart = item.root.at("spec", "chart", "spec") or item.root.at("spec", "chartRef") or item.root
     source = chart.text("sourceRef", "kind"), chart.text("sourceRef", "name")
-    ours = source[0] == "GitRepository" and context.is_ours(context.repositories.get(source, ""))
-    folder = context.places.find(chart.text("chart") or ".") if ours else None
+    is_local = source[0] == "GitRepository" and context.is_ours(context.repositories.get(source, ""))
+    folder = context.places.find(chart.text("chart") or ".") if is_local else None
     applier = Applier(f"HelmRelease {item.name}", Engine.HELM, [], item, namespace, _kubeconfig(item))
     if folder is None or folder not in context.charts.folders:
-        what = f"chart {chart.text('chart') or chart.text('name')}"
-        context.elsewhere.append(Elsewhere(item, what, chart, _rendered(item), is_chart=True))
+        description = f"chart {chart.text('chart') or chart.text('name')}"
+        context.elsewhere.append(Elsewhere(item, description, chart, _rendered(item), is_chart=True))
         return applier
     context.charts.used.add(folder)
     build = context.charts.build(folder, _release(item, namespace, chart, around, context))
-    build.supplied = [(each, context.referred(each, item, around)) for each in item.root.items("spec", "valuesFrom")]
-    for each in item.root.items("spec", "postRenderers"):
-        if kustomize := each.at("kustomize"):
+    build.supplied = [(entry, context.referred(entry, item, around)) for entry in item.root.items("spec", "valuesFrom")]
+    for entry in item.root.items("spec", "postRenderers"):
+        if kustomize := entry.at("kustomize"):
             build = context.flux_builder.transformed(build, kustomize)
     applier.builds = [build]
     return applier
@@ -186,15 +203,15 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
 
 def _release(item: Object, namespace: str, chart: Node, around: list[Object], context: Context) -> Release:
     """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
-    files = [(each, context.places.file(str(each.value))) for each in chart.items("valuesFiles")]
+    files = [(entry, context.places.file(str(entry.value))) for entry in chart.items("valuesFiles")]
     texts = context.values(item, files, _rendered(item), optional=chart.text("ignoreMissingValuesFiles") == "True")
     for entry in item.root.items("spec", "valuesFrom"):
-        found = context.referred(entry, item, around)
-        if entry.text("kind") == "ConfigMap" and found is not None and not entry.text("targetPath"):
-            texts.append(found.root.text("data", entry.text("valuesKey") or "values.yaml"))
+        source = context.referred(entry, item, around)
+        if entry.text("kind") == "ConfigMap" and source is not None and not entry.text("targetPath"):
+            texts.append(source.root.text("data", entry.text("valuesKey") or "values.yaml"))
         else:
-            what = f"values of {entry.text('kind')} {entry.text('name')}"
-            context.elsewhere.append(Elsewhere(item, what, entry, _rendered(item), is_values=True))
+            description = f"values of {entry.text('kind')} {entry.text('name')}"
+            context.elsewhere.append(Elsewhere(item, description, entry, _rendered(item), is_values=True))
     if values := item.root.at("spec", "values"):
         texts.append(as_text(values))
     target = item.root.text("spec", "targetNamespace")
@@ -219,5 +236,6 @@ def _printed(item: Object, folder: str) -> str:
 
 
 def _rendered(item: Object) -> str:
-    namespace, name = shell.name(item.namespace, "NAMESPACE"), shell.name(item.name, "RELEASE")
+    namespace = shell.name(item.namespace, "NAMESPACE")
+    name = shell.name(item.name, "RELEASE")
     return verify_what(f"helm -n {namespace} get manifest {name}")

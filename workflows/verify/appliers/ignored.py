@@ -30,8 +30,8 @@ def is_ignored(file: str, root: str, ignore: str, sources: Sources) -> bool:
     for text, below in (*files, (ignore, names)):
         # Folders are checked too: in pathspec, `/*` matches a folder but not the files in it.
         paths = ["/".join(below), *("/".join(below[:depth]) + "/" for depth in range(1, len(below)))]
-        if matches := [each for each in _compile(text or "").check_files(paths) if each.index is not None]:
-            ignored = bool(max(matches, key=lambda each: each.index or 0).include)
+        if matches := [match for match in _compile(text or "").check_files(paths) if match.index is not None]:
+            ignored = bool(max(matches, key=lambda match: match.index or 0).include)
     return ignored
 
 

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
+from itertools import chain
 
 from guards.judge.successor import VARIABLE
 from workflows.verify.findings import Finding
@@ -69,19 +70,20 @@ class Applier:
 
     @cached_property
     def objects(self) -> list[Object]:
-        return [item for build in self.builds for item in build.objects if not _is_local(item)]
+        built = chain.from_iterable(build.objects for build in self.builds)
+        return [item for item in built if not _is_local(item)]
 
     @property
     def generators(self) -> list[Object]:
-        return [item for build in self.builds for item in build.generators]
+        return list(chain.from_iterable(build.generators for build in self.builds))
 
     @property
     def problems(self) -> list[Finding]:
-        return [each for build in self.builds for each in build.problems]
+        return list(chain.from_iterable(build.problems for build in self.builds))
 
     @cached_property
     def files(self) -> set[str]:
-        return {path for build in self.builds for path in build.files}
+        return set(chain.from_iterable(build.files for build in self.builds))
 
     @property
     def folder(self) -> str:
@@ -127,8 +129,10 @@ class Applier:
     @cached_property
     def _has_open_inputs(self) -> bool:
         """Whether its patches or values have a variable, which whatever applies those may replace."""
-        sources = [source for build in self.builds for _, source in build.supplied]
-        return any(VARIABLE.search(str(item.plain)) for item in (self.by, *sources) if item)
+        inputs = [self.by]
+        for build in self.builds:
+            inputs += [source for _, source in build.supplied]
+        return any(VARIABLE.search(str(item.plain)) for item in inputs if item)
 
     def key(self, item: Object) -> tuple[str, str, str, str]:
         """Return the object's (group, kind, namespace, name).

@@ -31,8 +31,8 @@ def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
     If the repository alone does not determine the parameters, return a single empty set.
     """
     selector = generator.at("selector")
-    found = _generated(generator, known, context)
-    return [each for each in found if selector is None or not each or _selects(selector, each)]
+    parameter_sets = _generated(generator, known, context)
+    return [values for values in parameter_sets if selector is None or not values or _selects(selector, values)]
 
 
 def _selects(selector: Node, values: Values) -> bool:
@@ -60,8 +60,8 @@ def _generated(generator: Node, known: Values, context: Context) -> list[Values]
     if (git := generator.at("git")) is not None:
         if not context.is_ours(git.text("repoURL")):
             return [{}]
-        found = _directories(git, context) if git.items("directories") else _files(git, context)
-        return [_extended(each, git) for each in found]
+        parameter_sets = _directories(git, context) if git.items("directories") else _files(git, context)
+        return [_extended(values, git) for values in parameter_sets]
     if (matrix := generator.at("matrix")) is not None:
         return _product(matrix.items("generators"), context)
     if (merge := generator.at("merge")) is not None:
@@ -77,18 +77,26 @@ def _listed(entries: Node, context: Context) -> list[Values]:
     text = entries.at("elementsYaml")
     if text is not None and OPEN.search(str(text.value)):
         return [{}]
-    more = [each for document in context.sources.inline(text) for each in document.items()] if text else []
-    return [each.plain() for each in (*entries.items("elements"), *more) if each.entries()]
+    elements = list(entries.items("elements"))
+    if text is not None:
+        for document in context.sources.inline(text):
+            elements += document.items()
+    return [element.plain() for element in elements if element.entries()]
 
 
 def _directories(git: Node, context: Context) -> Iterator[Values]:
-    wanted, unwanted = (
-        dict.fromkeys(path for pattern in patterns for path, _ in context.places.matching(pattern))
-        for patterns in _patterns(git.items("directories"))
-    )
-    for path in wanted:
-        if path not in unwanted and not any(part.startswith(".") for part in path.split("/")):
+    included, excluded = _patterns(git.items("directories"))
+    unwanted = set(_folders_matching(excluded, context))
+    for path in dict.fromkeys(_folders_matching(included, context)):
+        is_hidden = any(part.startswith(".") for part in path.split("/"))
+        if path not in unwanted and not is_hidden:
             yield _path_values(git, path)
+
+
+def _folders_matching(patterns: list[str], context: Context) -> Iterator[str]:
+    for pattern in patterns:
+        for path, _ in context.places.matching(pattern):
+            yield path
 
 
 def _files(git: Node, context: Context) -> Iterator[Values]:
@@ -97,22 +105,30 @@ def _files(git: Node, context: Context) -> Iterator[Values]:
     Each mapping in a matching file gives one set: its own keys, plus parameters such as `path.basename`. An empty file
     gives only the `path` parameters.
     """
-    wanted, unwanted = _patterns(git.items("files"))
+    included, excluded = _patterns(git.items("files"))
     for file in context.files:
-        path = next(filter(None, (context.places.path_of(file, each) for each in wanted)), None)
-        if path and not any(context.places.path_of(file, each) for each in unwanted):
-            content = next(iter(context.sources.documents(file) or []), _NOTHING)
-            for each in content.items() or [content]:
-                entries = {key: node.plain() for key, node in each.entries().items()}
-                yield entries | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
+        path = _path_matching(file, included, context)
+        if not path or _path_matching(file, excluded, context):
+            continue
+        documents = context.sources.documents(file)
+        content = documents[0] if documents else _NOTHING
+        for mapping in content.items() or [content]:
+            entries = {key: node.plain() for key, node in mapping.entries().items()}
+            yield entries | _path_values(git, os.path.dirname(path) or ".", filename=os.path.basename(path))
 
 
-def _patterns(entries: list[Node]) -> list[list[str]]:
+def _path_matching(file: str, patterns: list[str], context: Context) -> str | None:
+    for pattern in patterns:
+        if path := context.places.path_of(file, pattern):
+            return path
+    return None
+
+
+def _patterns(entries: list[Node]) -> tuple[list[str], list[str]]:
     """Split a git generator's path patterns into two lists: included and excluded."""
-    return [
-        [entry.text("path") for entry in entries if (entry.text("exclude") == "True") is excluded]
-        for excluded in (False, True)
-    ]
+    included = [entry.text("path") for entry in entries if entry.text("exclude") != "True"]
+    excluded = [entry.text("path") for entry in entries if entry.text("exclude") == "True"]
+    return included, excluded
 
 
 def _path_values(git: Node, path: str, **more: str) -> Values:
@@ -124,8 +140,8 @@ def _path_values(git: Node, path: str, **more: str) -> Values:
 
 
 def _extended(values: Values, generator: Node) -> Values:
-    own = {key: _text(filled(node, values).value) for key, node in generator.entries("values").items()}
-    return {**values, "values": own} if own else values
+    extra = {key: _text(filled(node, values).value) for key, node in generator.entries("values").items()}
+    return {**values, "values": extra} if extra else values
 
 
 def _product(generators: list[Node], context: Context) -> list[Values]:
@@ -133,17 +149,17 @@ def _product(generators: list[Node], context: Context) -> list[Values]:
 
     The second child may use the first one's values, which take precedence.
     """
-    found: list[Values] = [{}]
+    combinations: list[Values] = [{}]
     for generator in generators:
-        before, found = found, []
+        before, combinations = combinations, []
         for left in before:
-            found += [_over(right, left) for right in values_of(generator, left, context)]
-            bounded(found)
-    return found
+            combinations += [_over(right, left) for right in values_of(generator, left, context)]
+            bounded(combinations)
+    return combinations
 
 
-def bounded(found: Sized) -> None:
-    if len(found) > MOST:
+def bounded(applications: Sized) -> None:
+    if len(applications) > MOST:
         raise TooMany(f"{MOST:,} Applications in one ApplicationSet")
 
 
@@ -153,10 +169,10 @@ def _merged(merge: Node, context: Context) -> list[Values]:
     Each set of the first child generator is merged with the other children's sets that have the same values for
     `mergeKeys`.
     """
-    keys = [str(each.value) for each in merge.items("mergeKeys")]
+    keys = [str(key.value) for key in merge.items("mergeKeys")]
     first, *others = [values_of(generator, {}, context) for generator in merge.items("generators")] or [[]]
     for other in others:
-        first = [_joined(each, other, keys) for each in first]
+        first = [_joined(values, other, keys) for values in first]
     return first
 
 
@@ -169,12 +185,11 @@ def _joined(values: Values, others: list[Values], keys: list[str]) -> Values:
 
 def _over(below: Values, above: Values) -> Values:
     """Merge `above` over `below` recursively."""
-    inner = {
-        key: _over(below[key], each)
-        for key, each in above.items()
-        if isinstance(each, dict) and isinstance(below.get(key), dict)
-    }
-    return below | above | inner
+    merged = below | above
+    for key, value in above.items():
+        if isinstance(value, dict) and isinstance(below.get(key), dict):
+            merged[key] = _over(below[key], value)
+    return merged
 
 
 def filled(node: Node, values: Values) -> Node:
@@ -186,10 +201,10 @@ def filled(node: Node, values: Values) -> Node:
 
 
 def _value(match: re.Match[str], values: Values, path: str) -> str:
-    found = _at(values, path)
-    if isinstance(found, dict):
-        found = found.get("")  # `{{path}}` is the path itself
-    return match[0] if found is None or isinstance(found, list) else _text(found)
+    value = _at(values, path)
+    if isinstance(value, dict):
+        value = value.get("")  # `{{path}}` is the path itself
+    return match[0] if value is None or isinstance(value, list) else _text(value)
 
 
 def _at(values: Any, path: str) -> Any:

@@ -22,13 +22,13 @@ class Places:
         above = [os.path.normpath(f"{self._real}/{'../' * up}") for up in range(UPWARDS)]
         self._top = top
         self._roots = [top, *above] if top else above
-        self.remotes = {address(each) for each in remotes}
+        self.remotes = {address(url) for url in remotes}
         self._at: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
-        for at in {os.path.dirname(path) or "." for path in paths}:
-            while (real := self._place(at)) not in self._at:
-                self._at[real] = at
-                at = at if at == self._folder else os.path.dirname(at) or "."
+        for parent in {os.path.dirname(path) or "." for path in paths}:
+            while (real := self._place(parent)) not in self._at:
+                self._at[real] = parent
+                parent = parent if parent == self._folder else os.path.dirname(parent) or "."
 
     def _place(self, path: str) -> str:
         return os.path.normpath(f"{self._real}/{os.path.relpath(path, self._folder)}")
@@ -37,8 +37,8 @@ class Places:
         """Return the local folder for a repository path, or None."""
         for root in self._roots:
             at = os.path.normpath(f"{root}/{path}")
-            if found := self._at.get(at) or self._at.get(os.path.realpath(at)):
-                return found
+            if folder := self._at.get(at) or self._at.get(os.path.realpath(at)):
+                return folder
         ends = [at for real, at in self._at.items() if real.endswith(f"/{os.path.normpath(path)}")]
         return ends[0] if len(ends) == 1 else None
 
@@ -57,9 +57,9 @@ class Places:
     def matching(self, pattern: str) -> list[tuple[str, str]]:
         """Return (repository path, local folder) for each folder that matches the pattern."""
         for root in self._roots:
-            found = [(os.path.relpath(real, root), at) for real, at in self._at.items()]
-            if those := sorted((path, at) for path, at in found if fits(path, pattern)):
-                return those
+            folders = [(os.path.relpath(real, root), folder) for real, folder in self._at.items()]
+            if matches := sorted((path, folder) for path, folder in folders if fits(path, pattern)):
+                return matches
         return []
 
     def path_of(self, file: str, pattern: str) -> str | None:
@@ -70,7 +70,8 @@ class Places:
 
 def fits(path: str, pattern: str) -> bool:
     """Return whether the path matches the pattern as in Go's path.Match, where `*` does not match `/`."""
-    names, wanted = path.split("/"), os.path.normpath(pattern).replace("[^", "[!").split("/")
+    names = path.split("/")
+    wanted = os.path.normpath(pattern).replace("[^", "[!").split("/")
     return len(names) == len(wanted) and all(map(fnmatchcase, names, wanted))
 
 

@@ -40,22 +40,22 @@ MARKS = {
 _KEPT_BY_FLUX = MARKS["Kustomization"], Mark(f"{FLUX}/reconcile", "disabled"), Mark(f"{FLUX}/ssa", "ignore")
 
 
-def fate(item: Object, was: Object | None, now: Object | None) -> Fate:
+def fate(item: Object, before: Object | None, after: Object | None) -> Fate:
     """Return what happens to `item`, as it was last applied, once its applier no longer applies it.
 
-    `was` and `now` are the Application, Kustomization or HelmRelease before and after the change. If only `now` is
+    `before` and `after` are the Application, Kustomization or HelmRelease in the two commits. If only `after` is
     None, the applier is deleted. If both are, the applier is not in the repository and is assumed to prune.
 
     A commit that turns pruning off is not trusted: the applier may see the new manifests before its own new spec.
     """
-    if was is None:
+    if before is None:
         marked = "Prune=false" in _options(item) or _is_kept_by_flux(item) or _is_kept_by_helm(item)
         return Fate.KEPT if marked else Fate.DELETED
-    if was.kind == "Application":
-        return _by_argo_cd(item, was, now)
-    if was.kind == "HelmRelease":
+    if before.kind == "Application":
+        return _by_argo_cd(item, before, after)
+    if before.kind == "HelmRelease":
         return Fate.KEPT if _is_kept_by_helm(item) else Fate.DELETED
-    deletes = _prunes(was) or _prunes(now) if now else _deletes_its_objects(was)
+    deletes = _prunes(before) or _prunes(after) if after else _deletes_its_objects(before)
     return Fate.DELETED if deletes and not _is_kept_by_flux(item) else Fate.KEPT
 
 
@@ -66,18 +66,22 @@ def _deletes_its_objects(kustomization: Object) -> bool:
     return deletes and kustomization.root.text("spec", "suspend") != "True"
 
 
-def _by_argo_cd(item: Object, was: Object, now: Object | None) -> Fate:
-    if now is None:
-        cascades = any(each.text().startswith(CASCADES) for each in was.root.items("metadata", "finalizers"))
+def _by_argo_cd(item: Object, before: Object, after: Object | None) -> Fate:
+    if after is None:
+        cascades = any(node.text().startswith(CASCADES) for node in before.root.items("metadata", "finalizers"))
         if not cascades or _is_kept_by_helm(item) or item.kind == "CustomResourceDefinition":
             return Fate.KEPT
         option, automatic = "Delete", True
     else:
         option = "Prune"
-        automatic = any(_prunes(each) and each.root.text(*_AUTOMATED, "enabled") != "False" for each in (was, now))
+        automatic = _prunes_automatically(before) or _prunes_automatically(after)
     if f"{option}=false" in _options(item):
         return Fate.KEPT
     return Fate.DELETED if automatic and f"{option}=confirm" not in _options(item) else Fate.ON_REQUEST
+
+
+def _prunes_automatically(application: Object) -> bool:
+    return _prunes(application) and application.root.text(*_AUTOMATED, "enabled") != "False"
 
 
 def _prunes(by: Object) -> bool:
@@ -85,12 +89,14 @@ def _prunes(by: Object) -> bool:
 
 
 def _options(item: Object) -> list[str]:
-    return [each.strip() for each in item.root.text("metadata", "annotations", _SYNC_OPTIONS).split(",")]
+    return [option.strip() for option in item.root.text("metadata", "annotations", _SYNC_OPTIONS).split(",")]
 
 
 def _is_kept_by_flux(item: Object) -> bool:
-    fields = "annotations", "labels"
-    return any(item.root.text("metadata", at, key).lower() == value for at in fields for key, value in _KEPT_BY_FLUX)
+    for field in ("annotations", "labels"):
+        if any(item.root.text("metadata", field, key).lower() == value for key, value in _KEPT_BY_FLUX):
+            return True
+    return False
 
 
 def _is_kept_by_helm(item: Object) -> bool:

@@ -62,12 +62,11 @@ def sites(roots: list[Root]) -> dict[Root, str]:
     groups: dict[str, dict[str, list[Root]]] = {}
     for root in roots:
         groups.setdefault(root.home if several else "", {}).setdefault(root.start, []).append(root)
-    return {
-        root: sign
-        for home, starts in groups.items()
-        for start, sign in _signs(home, starts).items()
-        for root in starts[start]
-    }
+    site_of: dict[Root, str] = {}
+    for home, starts in groups.items():
+        for start, sign in _signs(home, starts).items():
+            site_of |= dict.fromkeys(starts[start], sign)
+    return site_of
 
 
 def _are_several(roots: list[Root]) -> bool:
@@ -103,10 +102,13 @@ def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
     for root in roots:
         yield ("", root.item.key), root.start
         for applier in root.appliers:
-            for build in applier.builds if not applier.suspended else ():
+            if applier.suspended:
+                continue
+            for build in applier.builds:
                 for item in build.objects:
                     if item.judged or _is_there_once(item.key):
-                        yield (applier.realm, applier.key(item)), build.folder if build.folders else item.path
+                        source = build.folder if build.folders else item.path
+                        yield (applier.realm, applier.key(item)), source
 
 
 def _contradict(brought: list[Brought]) -> bool:
@@ -116,8 +118,8 @@ def _contradict(brought: list[Brought]) -> bool:
     argocd-cm.
     """
     seen: Brought = {}
-    for each in brought:
-        once = {key: place for key, place in each.items() if _is_there_once(key[1])}
+    for definitions in brought:
+        once = {key: place for key, place in definitions.items() if _is_there_once(key[1])}
         if any(seen.get(key, place) != place for key, place in once.items()):
             return True
         seen |= once

@@ -44,11 +44,11 @@ class Variables:
         self.unresolved: set[Key] = set()
         """The objects in which a variable is left, because only an unreadable source can have its value."""
         self._has_unresolved = False
-        for entry, found in sources:
-            if found is None or found.kind != "ConfigMap":
+        for entry, source in sources:
+            if source is None or source.kind != "ConfigMap":
                 self.unknown.append(f"{entry.text('kind')} {entry.text('name')}")
             else:
-                self._take(found.root.entries("data"))
+                self._take(source.root.entries("data"))
         self._take(kustomization.entries("spec", "postBuild", "substitute"))
 
     def _take(self, pairs: dict[str, Node]) -> None:

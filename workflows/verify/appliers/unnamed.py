@@ -9,7 +9,7 @@ from workflows.verify.appliers.context import Context
 from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.transforms import Identity, identity
-from workflows.verify.objects import grouped
+from workflows.verify.objects import Object, grouped
 
 
 def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> list[Applier]:
@@ -17,12 +17,11 @@ def unnamed(context: Context, roots: list[str], loose: list[str], top: str) -> l
 
     A user may apply any of them by hand, so each is returned as a separate source of deployed objects.
     """
-    found = [Applier(f"kustomization {each}", Engine.UNKNOWN, [context.builder.build(each)]) for each in roots]
+    appliers = [Applier(f"kustomization {root}", Engine.UNKNOWN, [context.builder.build(root)]) for root in roots]
     for folder, paths in _groups(context, loose, top).items():
-        items = [item for path in paths for item in context.sources.objects(path)]
-        build = Build(folder, items, files=set(paths))
-        found.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build]))
-    return found
+        build = Build(folder, _objects(context, paths), files=set(paths))
+        appliers.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build]))
+    return appliers
 
 
 def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]]:
@@ -34,20 +33,30 @@ def _groups(context: Context, paths: list[str], top: str) -> dict[str, list[str]
     For example, if `sites/a` and `sites/b` define the same object, there are up to four groups: `sites/a`, `sites/b`,
     the rest of `sites`, and the files outside `sites`.
     """
-    parts = ((os.path.relpath(path, top).partition("/"), path) for path in paths)
-    below = grouped((os.path.normpath(f"{top}/{first}") if deeper else top, path) for (first, deeper, _), path in parts)
-    known = {folder: _identities(context, each) for folder, each in below.items()}
-    owners = Counter(one for each in known.values() for one in set(each))
+    by_folder = grouped((_first_folder(path, top), path) for path in paths)
+    identities = {}
+    definitions = Counter[Identity]()
+    for folder, files in by_folder.items():
+        identities[folder] = [identity(item) for item in _objects(context, files) if item.judged]
+        definitions.update(identities[folder])
     together: list[str] = []
-    found: dict[str, list[str]] = {}
-    for folder, each in below.items():
-        own = known[folder]
-        if folder != top and (len(own) > len(set(own)) or any(owners[one] > 1 for one in own)):
-            found |= _groups(context, each, folder)
+    apart: dict[str, list[str]] = {}
+    for folder, files in by_folder.items():
+        if folder != top and any(definitions[key] > 1 for key in identities[folder]):
+            apart |= _groups(context, files, folder)
         else:
-            together += each
-    return ({top: together} if together else {}) | found
+            together += files
+    return {top: together, **apart} if together else apart
 
 
-def _identities(context: Context, paths: list[str]) -> list[Identity]:
-    return [identity(item) for path in paths for item in context.sources.objects(path) if item.judged]
+def _first_folder(path: str, top: str) -> str:
+    """Return the subfolder of `top` that leads to the file, or `top` if the file is right there."""
+    first, slash, _ = os.path.relpath(path, top).partition("/")
+    return os.path.normpath(f"{top}/{first}") if slash else top
+
+
+def _objects(context: Context, paths: list[str]) -> list[Object]:
+    objects = []
+    for path in paths:
+        objects += context.sources.objects(path)
+    return objects
