@@ -133,9 +133,9 @@ class Tree:
         The closest matches win: first those deployed by `applier` (an Application, Kustomization or folder), then those
         deployed to the same cluster, then all others.
         """
-        named = [each for each in self.around(applier, name_of).get(name, []) if means(each[1])]
-        own = [each for each in named if each[0] is applier]
-        return own or [each for each in named if each[0].realm == applier.realm] or named
+        named = self.around(applier, name_of).get(name, [])
+        candidates = [(owner, item) for owner, item in named if means(item)]
+        return closest(applier, candidates) or candidates
 
     def around(self, applier: Applier, by: Callable[[Object], str]) -> dict[str, list[Applied]]:
         """Return the objects that this Application's or Kustomization's manifests can refer to, grouped by
@@ -190,6 +190,12 @@ class Tree:
         Such a file is applied only if a kustomization lists it.
         """
         return any(folder in self.kustomized for folder in folders_above(path, self.folder))
+
+
+def closest(applier: Applier, candidates: list[Applied]) -> list[Applied]:
+    """Return the candidates that `applier` applies itself, or else those that are applied to the same cluster."""
+    together = [(owner, item) for owner, item in candidates if owner is applier]
+    return together or [(owner, item) for owner, item in candidates if owner.realm == applier.realm]
 
 
 def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm: str | None) -> Tree:

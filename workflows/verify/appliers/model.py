@@ -86,6 +86,11 @@ class Applier:
         return set(chain.from_iterable(build.files for build in self.builds))
 
     @property
+    def kustomized(self) -> set[str]:
+        """Return the folders of all kustomizations in its builds."""
+        return set(chain.from_iterable(build.folders for build in self.builds))
+
+    @property
     def folder(self) -> str:
         return self.builds[0].folder if self.builds else "."
 

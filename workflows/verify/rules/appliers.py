@@ -34,9 +34,11 @@ OURS = "capi-rollout"
 
 
 def namespaces(tree: Tree) -> Iterator[Finding]:
-    every = (move for applier in tree.subjects for build in applier.builds for move in build.moves)
-    ours = (move for move in every if move.item.judged or OURS in move.item.name)
-    for moves in grouped((each.to.place, each) for each in ours).values():
+    relevant = []
+    for applier in tree.subjects:
+        for build in applier.builds:
+            relevant += [move for move in build.moves if move.item.judged or OURS in move.item.name]
+    for moves in grouped((move.to.place, move) for move in relevant).values():
         yield _moved(moves[0].to, list(dict.fromkeys(str(move.item) for move in moves)))
 
 
@@ -53,8 +55,8 @@ def unread(tree: Tree) -> Iterator[Finding]:
         if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
             for why in topology.unseen(tree, applier, item):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {why}"
-                poll = cli_hint("plan", shell.name(item.name, "CLUSTER"))
-                yield warning("unread", item, node.place, text, next=poll)
+                command = cli_hint("plan", shell.name(item.name, "CLUSTER"))
+                yield warning("unread", item, node.place, text, next=command)
 
 
 def elsewhere(tree: Tree) -> Iterator[Finding]:
@@ -63,23 +65,26 @@ def elsewhere(tree: Tree) -> Iterator[Finding]:
     To avoid hundreds of warnings, they are grouped by kind: for example, one warning covers all HelmReleases.
     """
     others = [Elsewhere(item, "what it makes", item.root) for item in tree.written if (item.group, item.kind) in OTHERS]
-    for kind, several in grouped((each.by.kind, each) for each in (*tree.elsewhere, *others)).items():
-        first = several[0]
-        named = few([f"{each.by.name}: {each.what}" for each in several])
+    for kind, sources in grouped((source.by.kind, source) for source in (*tree.elsewhere, *others)).items():
+        first = sources[0]
+        named = few([f"{source.by.name}: {source.what}" for source in sources])
         text = f"{kind} applies what is not in this tree ({named}), and verify does not read it"
         yield warning("unread", first.by, first.at.place, text, next=first.next)
 
 
 def unlisted(tree: Tree) -> Iterator[Finding]:
-    orphans = {f"/{at}/" for by, item in tree.applied if item.is_pool and not by.by for at in (item.path, by.folder)}
+    orphans = set()  # the paths of the pools that no Argo CD or Flux object applies
+    for applier, item in tree.applied:
+        if item.is_pool and not applier.by:
+            orphans |= {f"/{item.path}/", f"/{applier.folder}/"}
     for document in tree.documents:
         path = document.place.path
         if path in tree.used or not tree.governed(path) or os.path.realpath(path) in tree.used_behind_links:
             continue
-        nearest = next(at for at in folders_above(path, tree.folder) if at in tree.kustomized)
+        nearest = next(folder for folder in folders_above(path, tree.folder) if folder in tree.kustomized)
         for item in objects_in(document):
             applies = (item.root.text("spec", "path") or item.root.text("spec", "source", "path")).strip("./")
-            matters = item.judged or (is_applier(item) and any(f"/{applies}/" in each for each in orphans))
+            matters = item.judged or (is_applier(item) and any(f"/{applies}/" in orphan for orphan in orphans))
             if matters and not is_component(tree.sources, nearest):
                 text = f"is in no kustomization, expected in `resources` of {nearest}: it is never applied"
                 yield warning("unlisted", item, item.root.place, text)
@@ -98,8 +103,8 @@ def ignored(tree: Tree) -> Iterator[Finding]:
             needed = build.files if applier.by else {item.path for item in build.objects}
             lacking = sorted(path for path in needed if not tree.in_git(path) and not tree.charts.of(path))
             if lacking:
-                at = tree.sources.kustomization(build.folder)
-                place = at.place if at else Place(lacking[0], 1)
+                kustomization = tree.sources.kustomization(build.folder)
+                place = kustomization.place if kustomization else Place(lacking[0], 1)
                 text = f"needs {few(lacking)}, which git ignores, must be in git: no other clone can build it"
                 yield finding("build", applier.label, place, text, next=f"git check-ignore -v {shell.path(lacking[0])}")
 
@@ -110,17 +115,19 @@ def twice(tree: Tree) -> Iterator[Finding]:
     Two Applications or Kustomizations would overwrite each other forever.
     """
     seen: dict[tuple[str, Key], tuple[Applier, Object]] = {}
-    both: dict[tuple[str, str], list[tuple[Applier, Object, Applier, Object]]] = {}
-    for applier, item in ((applier, item) for applier, item in tree.judged if item.judged and not applier.suspended):
+    shared: dict[tuple[str, str], list[tuple[Applier, Applier, Object]]] = {}
+    for applier, item in tree.judged:
+        if not item.judged or applier.suspended:
+            continue
         first, earlier = seen.setdefault((_where(applier), applier.key(item)), (applier, item))
         if first is not applier:
-            both.setdefault((first.identity, applier.identity), []).append((first, earlier, applier, item))
+            shared.setdefault((first.identity, applier.identity), []).append((first, applier, item))
         elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
             place = earlier.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
             yield finding("twice", item, item.root.place, text)
-    for several in both.values():
-        yield _twice(several)
+    for clashes in shared.values():
+        yield _twice(clashes)
 
 
 def _where(applier: Applier) -> str:
@@ -131,9 +138,9 @@ def _where(applier: Applier) -> str:
     return applier.label if applier.by is None else applier.realm + applier.guess
 
 
-def _twice(several: list[tuple[Applier, Object, Applier, Object]]) -> Finding:
-    first, _, again, _ = several[0]
-    assert again.by is not None
-    names = few([str(item) for *_, item in several])
+def _twice(clashes: list[tuple[Applier, Applier, Object]]) -> Finding:
+    first, second, _ = clashes[0]
+    assert second.by is not None
+    names = few([str(item) for *_, item in clashes])
     text = f"applies {names}, which {first.label} applies too, must be applied by one of them"
-    return finding("twice", again.by, again.by.root.place, text)
+    return finding("twice", second.by, second.by.root.place, text)

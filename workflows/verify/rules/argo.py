@@ -34,10 +34,10 @@ def _lock(item: Object) -> Iterator[Finding]:
     elif not locks:
         text = "has no synchronization.mutexes, must have one: two runs could roll one cluster at the same time"
         yield finding("lock", item, item.place(*LOCK), text, next=EXPORT)
-    elif not any(_per_cluster(each) for each in locks):
+    elif not any(_per_cluster(mutex) for mutex in locks):
         text = f"the lock's name is {locks[0].text('name')!r}, must hold clusterNamespace and clusterName of the run"
         yield finding("lock", item, item.place(*LOCK, 0, "name"), text, next=EXPORT)
-    elif not any(each.text("namespace") for each in locks):
+    elif not any(mutex.text("namespace") for mutex in locks):
         text = "the lock has no namespace, should have: runs in two namespaces would not share it"
         yield warning("lock", item, item.place(*LOCK, 0), text, next=EXPORT)
 
@@ -49,9 +49,9 @@ def _per_cluster(entry: Node) -> bool:
 def md_upsert(tree: Tree) -> Iterator[Finding]:
     """Yield an error for each trigger on MachineDeployment changes. Only a control-plane change may start a run."""
     why = "only the control plane triggers runs; submit a run for a MachineDeployment change"
-    for item in [item for _, item in tree.judged if item.is_a(EVENT_SOURCE)]:
-        if found := item.root.at("spec", "resource", OLD_EVENT):
-            yield finding("md-upsert", item, found.place, f"has the event {OLD_EVENT}, must not: {why}", next=EXPORT)
+    for _, item in tree.judged:
+        if item.is_a(EVENT_SOURCE) and (event := item.root.at("spec", "resource", OLD_EVENT)):
+            yield finding("md-upsert", item, event.place, f"has the event {OLD_EVENT}, must not: {why}", next=EXPORT)
     for applier, item in tree.judged:
         if item.is_a(SENSOR) and f'"{WORKFLOW_TEMPLATE}"' in json.dumps(item.plain):
             for entry in item.root.items("spec", "dependencies"):

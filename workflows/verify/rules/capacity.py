@@ -46,34 +46,41 @@ class Demand(NamedTuple):
 
     @property
     def machines(self) -> int:
-        return sum(each.size for each in self.pools)
+        return sum(pool.size for pool in self.pools)
 
     def __str__(self) -> str:
-        return f"the {plural(self.machines, 'machine')} of {few(dict.fromkeys(each.name for each in self.pools))}"
+        return f"the {plural(self.machines, 'machine')} of {few(dict.fromkeys(pool.name for pool in self.pools))}"
 
 
 def around(tree: Tree, applied: Applied) -> tuple[list[Pool], list[Object]]:
     """Return the pools that can claim hosts of this one's kind and namespace, and those hosts."""
     applier, host = applied
     is_anywhere = host.kind == "Server"  # it is cluster-scoped
-    near = [
-        (by, item)
-        for by, item in tree.applied
-        if by.reached and is_same_cluster(applier, by)
-        if is_anywhere or same_namespace(by.key(item)[2], applier.key(host)[2])
-    ]
-    pools = [each for at in near for each in _pools(tree, at, HOSTS[host.group, host.kind]) if each.size]
-    return pools, [item for _, item in near if item.key[:2] == host.key[:2]]
+    namespace = host.namespace or applier.namespace
+    pools = []
+    hosts = []
+    for owner, item in tree.applied:
+        if not owner.reached or not is_same_cluster(applier, owner):
+            continue
+        if is_anywhere or same_namespace(item.namespace or owner.namespace, namespace):
+            pools += [pool for pool in _pools(tree, (owner, item), HOSTS[host.group, host.kind]) if pool.size]
+            if (item.group, item.kind) == (host.group, host.kind):
+                hosts.append(item)
+    return pools, hosts
 
 
 def demands(pools: Sequence[Pool], hosts: Sequence[Object]) -> Iterator[Demand]:
     """Yield the demand on the hosts that each pool selects, and then on all hosts."""
-    selected = [{host.name for host in hosts if pool.selects(host)} for pool in pools]
-    for names in selected:
-        # A pool that selects no host of the tree may have hosts that are labelled elsewhere.
-        yield Demand(
-            [pool for pool, own in zip(pools, selected, strict=True) if own <= names and (own or not names)], names
-        )
+    selections = []
+    for pool in pools:
+        selections.append({host.name for host in hosts if pool.selects(host)})
+    for names in selections:
+        confined = []
+        for pool, selection in zip(pools, selections, strict=True):
+            # A pool that selects no host of the tree may have hosts that are labelled elsewhere.
+            if selection <= names and (selection or not names):
+                confined.append(pool)
+        yield Demand(confined, names)
     yield Demand(list(pools), {host.name for host in hosts})
 
 
@@ -85,8 +92,10 @@ def _pools(tree: Tree, applied: Applied, machine_kind: str) -> Iterator[Pool]:
         sizes += [((pool.text("class"), "infrastructure"), pool.text("replicas")) for pool in topology.pools_of(item)]
         templates = templates_of(of_class)
         references = [(templates[role], size) for role, size in sizes if role in templates]
+    elif item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind:
+        references = [(reference, item.root.text("spec", "replicas")) for reference in references_of(item)]
     else:
-        references = [(each, item.root.text("spec", "replicas")) for each in references_of(item)]
-    for reference, size in references if item.is_a(CLUSTER) or item.is_pool or item.is_machine_kind else ():
+        return
+    for reference, size in references:
         if reference.kind.removesuffix("Template") == machine_kind:
             yield Pool(item.name, int(size[:9]) if size.isdecimal() else 1, topology.there(tree, applier, reference))

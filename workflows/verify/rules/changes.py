@@ -6,17 +6,18 @@ from collections.abc import Iterator
 from guards.kube.access import TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.registry import ADAPTERS
 from workflows.verify import shell
+from workflows.verify.appliers.model import Applier
 from workflows.verify.edits.kubeadm import about_the_order, by_name
 from workflows.verify.edits.stored import KUBEADM_CONFIG, comparable
 from workflows.verify.edits.values import Path, at, differing, dotted, seconds
 from workflows.verify.findings import Finding, finding, warning
-from workflows.verify.objects import Object, grouped, same_namespace
+from workflows.verify.objects import Object, same_namespace
 from workflows.verify.tree import Applied, Pair, Tree
 from workflows.yamls.located import Place
 
 TEMPLATES = {
-    *(each.template for each in ADAPTERS),
-    *(each.bootstrap_template for each in ADAPTERS if each.immutable_bootstrap),
+    *(adapter.template for adapter in ADAPTERS),
+    *(adapter.bootstrap_template for adapter in ADAPTERS if adapter.immutable_bootstrap),
 }
 METADATA = "spec.template.metadata"
 """The field path that may change in any Cluster API template.
@@ -44,21 +45,26 @@ def immutable(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """
     for (_, item), (_, old) in both(tree, before):
         paths = refused(item, old)
-        for path in [each for each in paths if _is_certain(item, old, each)][:1]:
-            place = item.place(*path)
-            text = f"{dotted(path)} differs from {since}: an edit of a template is rejected, or reaches no existing"
-            text += " machine; give it a new name"
-            if item.kind in KUBEADM_CONFIG and not by_name(comparable(item, old), comparable(old), path[1:]):
-                text = f"{about_the_order(path, old.version)}, or the API server rejects the template"
-            yield finding("immutable", item, place, text, next=diff(since, place))
-            paths = []
-        for path in paths[:1]:
-            place = item.place(*path)
-            text = f"{dotted(path)} is written differently than at {since}: the object is immutable, so the API server"
-            text += (
-                " rejects it unless its provider takes both for the same; try it with kubectl apply --dry-run=server"
+        if certain := [path for path in paths if _is_certain(item, old, path)]:
+            place = item.place(*certain[0])
+            yield finding("immutable", item, place, _why_refused(item, old, certain[0], since), next=diff(since, place))
+        elif paths:
+            place = item.place(*paths[0])
+            text = (
+                f"{dotted(paths[0])} is written differently than at {since}: the object is immutable, "
+                "so the API server rejects it unless its provider takes both for the same; "
+                "try it with kubectl apply --dry-run=server"
             )
             yield warning("immutable", item, place, text, next=diff(since, place))
+
+
+def _why_refused(item: Object, old: Object, path: Path, since: str) -> str:
+    if item.kind in KUBEADM_CONFIG and not by_name(comparable(item, old), comparable(old), path[1:]):
+        return f"{about_the_order(path, old.version)}, or the API server rejects the template"
+    return (
+        f"{dotted(path)} differs from {since}: an edit of a template is rejected, or reaches no existing machine; "
+        "give it a new name"
+    )
 
 
 def is_immutable(item: Object) -> bool:
@@ -68,7 +74,7 @@ def is_immutable(item: Object) -> bool:
 def refused(item: Object, old: Object) -> list[Path]:
     """Return the changed fields of a template that must not change."""
     allowed = (METADATA, *IN_PLACE.get(item.kind, ()))
-    return [each for each in edited(item, old) if not dotted(each).startswith(allowed)] if is_immutable(item) else []
+    return [path for path in edited(item, old) if not dotted(path).startswith(allowed)] if is_immutable(item) else []
 
 
 def edited(template: Object, old: Object) -> list[Path]:
@@ -80,24 +86,19 @@ def _is_certain(item: Object, old: Object, path: Path) -> bool:
     """Return whether a difference outlasts the conversion between API versions and the provider's Go types."""
     if item.kind in KUBEADM_CONFIG and dotted(path).startswith(dotted(("spec", *KUBEADM_CONFIG[item.kind]))):
         return True
-    now, was = (at(each.plain, *path) for each in (item, old))
-    if isinstance(now, str) and isinstance(was, str):
-        same_group = path[-1] == "apiVersion" and now.rpartition("/")[0] == was.rpartition("/")[0]
-        if same_group or seconds(now) == seconds(was):
+    value = at(item.plain, *path)
+    old_value = at(old.plain, *path)
+    if isinstance(value, str) and isinstance(old_value, str):
+        same_group = path[-1] == "apiVersion" and value.rpartition("/")[0] == old_value.rpartition("/")[0]
+        if same_group or seconds(value) == seconds(old_value):
             return False
     if item.version != old.version:  # a field may have moved, or changed its shape
-        return isinstance(now, str | int) and type(now) is type(was)
-    return item.kind == TALOS_CONFIG_TEMPLATE.name or not (_is_zero(now) and _is_zero(was))
+        return isinstance(value, str | int) and type(value) is type(old_value)
+    return item.kind == TALOS_CONFIG_TEMPLATE.name or not (_is_zero(value) and _is_zero(old_value))
 
 
 def _is_zero(value: object) -> bool:
     return all(map(_is_zero, value.values())) if isinstance(value, dict) else not seconds(value)
-
-
-def differences(item: Object, old: Object) -> Iterator[tuple[str, Place]]:
-    """Yield the path and location of each spec field that is written differently in two objects."""
-    for path in differing(at(item.plain, "spec"), at(old.plain, "spec"), ("spec",)):
-        yield dotted(path), item.place(*path)
 
 
 def diff(since: str, place: Place) -> str:
@@ -121,17 +122,29 @@ def _paired(tree: Tree, before: Tree) -> Iterator[Pair]:
 
     An object that has moved is paired by name. A namespace that was only made explicit does not count as a difference.
     """
-    was = dict(_located(before))
-    now = dict(_located(tree))
+    earlier = dict(_located(before))
+    current = dict(_located(tree))
     subjects = set(tree.subjects)
-    left = grouped(((old.group, old.kind, old.name), (by, old)) for key, (by, old) in was.items() if key not in now)
-    for where, (applier, item) in now.items():
+    departed: dict[tuple[str, str, str], list[Applied]] = {}
+    for location, (applier, item) in earlier.items():
+        if location not in current:
+            departed.setdefault((item.group, item.kind, item.name), []).append((applier, item))
+    for location, (applier, item) in current.items():
         if applier not in subjects:
             continue
-        others = left.get((item.group, item.kind, item.name), [])
-        moved = (each for each in others if same_namespace(each[0].key(each[1])[2], applier.key(item)[2]))
-        if old := was.get(where) or max(moved, key=lambda each: each[1].path == item.path, default=None):
+        namesakes = departed.get((item.group, item.kind, item.name), [])
+        if old := earlier.get(location) or _origin(applier, item, namesakes):
             yield Pair((applier, item), old)
+
+
+def _origin(applier: Applier, item: Object, namesakes: list[Applied]) -> Applied | None:
+    """Return what a moved object was before: a namesake in its namespace, preferably from the same file."""
+    namespace = item.namespace or applier.namespace
+    candidates = [(by, old) for by, old in namesakes if same_namespace(old.namespace or by.namespace, namespace)]
+    for old_applier, old in candidates:
+        if old.path == item.path:
+            return old_applier, old
+    return candidates[0] if candidates else None
 
 
 def _located(tree: Tree) -> Iterator[tuple[object, Applied]]:

@@ -42,30 +42,30 @@ class Seen:
 
         Either is None if it is not found in the repository.
         """
-        found = topology.class_of(self.tree, self.applier, self.cluster)
-        reference = templates_of(found).get((pool.text("class"), part)) if found else None
+        cluster_class = topology.class_of(self.tree, self.applier, self.cluster)
+        reference = templates_of(cluster_class).get((pool.text("class"), part)) if cluster_class else None
         return reference, topology.there(self.tree, self.applier, reference) if reference else None
 
 
-def rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, Place]]:
+def rolling(after: Seen, before: Seen) -> Iterator[tuple[Object, Place]]:
     """Yield each pool that the commit rolls out, with the file and line of the change that causes the rollout."""
-    earlier = {pool.text("name"): pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0"}
-    for pool in topology.pools_of(now.cluster):
+    earlier = {pool.text("name"): pool for pool in topology.pools_of(before.cluster) if pool.text("replicas") != "0"}
+    for pool in topology.pools_of(after.cluster):
         old = earlier.get(pool.text("name"))
-        if old and pool.text("replicas") != "0" and (place := next(_reasons(now, pool, was, old), None)):
-            yield topology.deployment(now.cluster, pool, Node(None, pool.place)), place
+        if old and pool.text("replicas") != "0" and (place := next(_reasons(after, pool, before, old), None)):
+            yield topology.deployment(after.cluster, pool, Node(None, pool.place)), place
 
 
-def _reasons(now: Seen, pool: Node, was: Seen, old: Node) -> Iterator[Place]:
+def _reasons(after: Seen, pool: Node, before: Seen, old: Node) -> Iterator[Place]:
     if pool.text("rollout", "after") not in ("", old.text("rollout", "after")):
         yield pool.nearest("rollout", "after")[0].place
-    if (domain := now.failure_domain(pool)).value != was.failure_domain(old).value:
+    if (domain := after.failure_domain(pool)).value != before.failure_domain(old).value:
         yield domain.place
-    at_once = now.cluster.annotation(CONCURRENCY)
-    if at_once and at_once.value != "1" and now.version.value != was.version.value:
-        yield now.version.place
+    at_once = after.cluster.annotation(CONCURRENCY)
+    if at_once and at_once.value != "1" and after.version.value != before.version.value:
+        yield after.version.place
     for part in ("bootstrap", "infrastructure"):
-        yield from _other_template(*now.template(pool, part), *was.template(old, part))
+        yield from _other_template(*after.template(pool, part), *before.template(old, part))
 
 
 def _other_template(
@@ -79,9 +79,11 @@ def _other_template(
     if reference is None or old_reference is None:
         return
     renamed = (reference.kind, reference.name) != (old_reference.kind, old_reference.name)
-    places = [template.place(*path) for path in edited(template, old)] if template and old else [reference.place]
-    place = next(iter(places), None)
-    if renamed and place:
-        yield reference.place
-    elif template and old and place and not refused(template, old):  # a rejected change starts no rollout
-        yield place
+    if template is None or old is None:
+        if renamed:
+            yield reference.place
+    elif paths := edited(template, old):
+        if renamed:
+            yield reference.place
+        elif not refused(template, old):  # a rejected change starts no rollout
+            yield template.place(*paths[0])

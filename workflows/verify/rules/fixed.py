@@ -33,7 +33,7 @@ FIXED = (
     Fixed(CLUSTER, ("spec", "controlPlaneRef"), may_change=True),
     Fixed(CLUSTER, ("spec", "infrastructureRef"), may_change=True),
     Fixed(CLUSTER, ("spec", "topology"), may_change=True),
-    *(Fixed(each.kind, field, each.version) for each in ADAPTERS for field in each.immutable),
+    *(Fixed(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
 )
 """The fields that Cluster API's webhooks treat as immutable. Those with `may_change` can be changed but not removed.
 
@@ -53,15 +53,19 @@ def fixed(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def _refused(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
-    for each in FIXED:
-        if item.is_a(each.kind) and each.version in ("", item.version):
-            name, place = ".".join(each.field), item.place(*each.field)
-            was, now = old.root.at(*each.field), item.root.at(*each.field)
-            if each.may_change and was and not now:
-                yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
-            if not each.may_change and was and now and was.value != now.value:
-                text = f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
-                yield place, text
+    for rule in FIXED:
+        if not item.is_a(rule.kind) or rule.version not in ("", item.version):
+            continue
+        old_node = old.root.at(*rule.field)
+        if old_node is None:
+            continue
+        node = item.root.at(*rule.field)
+        name = ".".join(rule.field)
+        place = item.place(*rule.field)
+        if rule.may_change and node is None:
+            yield place, f"{name} has been removed since {since}, must stay: the API server refuses that"
+        elif not rule.may_change and node and node.value != old_node.value:
+            yield place, f"{name} differs from {since}, must not: the API server refuses that; give it a new name"
     topology = item.root.at("spec", "topology")
     if item.is_a(CLUSTER) and topology and not old.root.at("spec", "topology") and not item.annotation(REBASE):
         text = f"spec.topology is new since {since}, must not be: the API server refuses it for a Cluster that exists"
@@ -73,13 +77,14 @@ def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Pl
 
     Cluster API allows that only for bootstrap templates (ClusterClassesAreCompatible).
     """
-    if item.is_a(CLUSTER_CLASS):
-        before = templates_of(old)
-        for which, now in templates_of(item).items():
-            was = before.get(which, now)
-            if which[1] != "bootstrap" and (was.group, was.kind) != (now.group, now.kind):
-                text = f"refers to a {now.kind}, to a {was.kind} at {since}, must not: the API server refuses that"
-                yield now.place, f"{text}; make another ClusterClass"
+    if not item.is_a(CLUSTER_CLASS):
+        return
+    old_references = templates_of(old)
+    for (pool_class, role), reference in templates_of(item).items():
+        earlier = old_references.get((pool_class, role), reference)
+        if role != "bootstrap" and (earlier.group, earlier.kind) != (reference.group, reference.kind):
+            change = f"refers to a {reference.kind}, to a {earlier.kind} at {since}"
+            yield reference.place, f"{change}, must not: the API server refuses that; make another ClusterClass"
 
 
 def _lost(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
@@ -89,12 +94,13 @@ def _lost(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
     """
     if not item.is_a(MACHINE_DEPLOYMENT):
         return
-    has = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}
+    machine_labels = {CLUSTER_LABEL: old.root.text("spec", "clusterName"), DEPLOYMENT_LABEL: old.name}
     for source in (old.root.entries(*LABELS), old.root.entries(*SELECTOR)):
-        has |= {key: str(node.value) for key, node in source.items()}
+        machine_labels |= {key: str(node.value) for key, node in source.items()}
     for key, node in item.root.entries(*SELECTOR).items():
-        if has.get(key) != str(node.value):
+        if machine_labels.get(key) != str(node.value):
             text = (
-                f"spec.selector asks for {key}, which its machines do not have, must not: Cluster API would count none"
+                f"spec.selector asks for {key}, which its machines do not have, must not: "
+                "Cluster API would count none of them, and make as many new ones"
             )
-            yield node.place, f"{text} of them, and make as many new ones"
+            yield node.place, text

@@ -69,7 +69,8 @@ def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Objec
     cluster_class = topology.class_of(tree, applier, cluster)
     if cluster_class and (reference := templates_of(cluster_class).get(("", "controlPlane"))):
         template = topology.there(tree, applier, reference)
-        kind, version = reference.kind.removesuffix("Template"), template.version if template else ""
+        kind = reference.kind.removesuffix("Template")
+        version = template.version if template else ""
         yield _control_plane(kind, f"{cluster.name}-control-plane", version)
         return
     kind, name, version = (cluster.root.text("spec", "controlPlaneRef", key) for key in ("kind", "name", "apiVersion"))
@@ -89,14 +90,16 @@ def _control_plane(kind: str, name: str, version: str) -> Subject:
 
 
 def _evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
-    binding, entry = _binding(tree, applier, item), _entry(tree, applier, item)
+    binding = _binding(tree, applier, item)
+    entry = _entry(tree, applier, item)
     evidence = Evidence()
     if entry:
         provider = entry.setting("controlPlaneProvider")
         evidence = Evidence(configured=(provider.text() if provider else registry.DEFAULT,))
     if binding is None:  # the gate may be applied from elsewhere
         return evidence if entry and not entry.enables("exempt", "controlPlane") else None
-    cluster, namespace = cluster_name(tree, (applier, item)), binding.root.text("spec", "paramRef", "namespace")
+    cluster = cluster_name(tree, (applier, item))
+    namespace = binding.root.text("spec", "paramRef", "namespace")
     if values := run_values(tree, applier, namespace, cluster):
         configured = (*evidence.configured, values.get("controlPlaneProvider", registry.DEFAULT))
         evidence = Evidence(configured=configured, exempt=tuple(filter(None, values.get("exempt", "").split(","))))
@@ -108,7 +111,8 @@ def _evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
 
 def why_inactive(tree: Tree, applier: Applier, binding: Object) -> str:
     """Return why a binding of the gate rejects nothing, or "" if it is in effect."""
-    policy, namespace = binding.root.text("spec", "policyName"), binding.root.text("spec", "paramRef", "namespace")
+    policy = binding.root.text("spec", "policyName")
+    namespace = binding.root.text("spec", "paramRef", "namespace")
     if not any(action.value == "Deny" for action in binding.root.items("spec", "validationActions")):
         return f"{binding} lacks the action Deny"
     if not _named(tree, applier, POLICY.name, policy):
@@ -152,12 +156,12 @@ def _controllers(tree: Tree, applier: Applier, item: Object, pool: Subject) -> I
     for provider in _named(tree, applier, "ControlPlaneProvider", adapter.provider):
         yield Controller(str(provider), version_in(f":{provider.root.text('spec', 'version')}"), "")
     for owner, deployment in tree.around(applier, _provider_image).get(adapter.image, []):
+        if owner.realm != applier.realm:
+            continue
         metadata = {"name": deployment.name, "namespace": deployment.namespace or owner.namespace}
         placed = deployment.plain | {"metadata": metadata}
         with suppress(Malformed):
-            if owner.realm == applier.realm and provider_deployments(
-                adapter, [placed], item.namespace or applier.namespace
-            ):
+            if provider_deployments(adapter, [placed], item.namespace or applier.namespace):
                 yield controller_of(placed, adapter)
 
 

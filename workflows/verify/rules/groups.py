@@ -19,21 +19,25 @@ Other projects have kinds with the same names, but in less similar groups.
 """
 KUBERMATIC = "cluster.k8s.io/v1alpha1"
 """Kubermatic's API version, which is valid although it looks like a typo of Cluster API's."""
-MOVED = (
-    *(
-        (new.kind, new.version, old.infrastructure_path, new.infrastructure_path)
-        for new, *older in map(registry.of_kind, registry.KINDS)
-        for old in older
-    ),
-    *((MACHINE_DEPLOYMENT, "v1beta2", (*at, "apiVersion"), (*at, "apiGroup")) for at in (CONFIG, INFRASTRUCTURE)),
-    (CLUSTER, "v1beta2", ("spec", "controlPlaneRef", "apiVersion"), ("spec", "controlPlaneRef", "apiGroup")),
-)
+
+
+def _moved_fields() -> Iterator[tuple[Kind, str, tuple[str, ...], tuple[str, ...]]]:
+    for newest, *older in map(registry.of_kind, registry.KINDS):
+        for adapter in older:
+            yield newest.kind, newest.version, adapter.infrastructure_path, newest.infrastructure_path
+    for path in (CONFIG, INFRASTRUCTURE):
+        yield MACHINE_DEPLOYMENT, "v1beta2", (*path, "apiVersion"), (*path, "apiGroup")
+    yield CLUSTER, "v1beta2", ("spec", "controlPlaneRef", "apiVersion"), ("spec", "controlPlaneRef", "apiGroup")
+
+
+MOVED = tuple(_moved_fields())
 """Required fields that moved between API versions, as (kind, API version that moved it, old path, new path)."""
 
 
 def misspelt(tree: Tree) -> Iterator[Finding]:
     for _, item in tree.judged:
-        kind, written = KINDS.get(item.kind), item.root.text("apiVersion")
+        kind = KINDS.get(item.kind)
+        written = item.root.text("apiVersion")
         if kind and not item.judged and written != KUBERMATIC and _means(item, kind):
             text = f"apiVersion is {written!r}, expected {kind.group}/VERSION; nothing else of it is verified"
             yield finding("malformed", item, item.place("apiVersion"), text)
@@ -44,11 +48,13 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
 
 
 def old_shapes(item: Object) -> Iterator[Finding]:
-    for _, version, old, new in (each for each in MOVED if item.is_a(each[0])):
-        own, other = (new, old) if item.version == version else (old, new)
-        if item.root.at(*other) and not item.root.at(*own):
-            text = f"{item.version} has no field {'.'.join(other)}, expected {'.'.join(own)}"
-            yield finding("malformed", item, item.place(*other), text)
+    for kind, version, old, new in MOVED:
+        if not item.is_a(kind):
+            continue
+        expected, misplaced = (new, old) if item.version == version else (old, new)
+        if item.root.at(*misplaced) and not item.root.at(*expected):
+            text = f"{item.version} has no field {'.'.join(misplaced)}, expected {'.'.join(expected)}"
+            yield finding("malformed", item, item.place(*misplaced), text)
 
 
 @lru_cache(1024)
@@ -58,8 +64,12 @@ def _nearest_kind(group: str, written: str) -> str | None:
     A name counts as a misspelling if at most two letters are added or dropped. Two different real kinds are never that
     similar.
     """
-    names = (kind.name for kind in JUDGED if kind.group == group)
-    return next((name for name in names if sum(each[0] in "+-" for each in ndiff(written, name.lower())) <= 2), None)
+    for kind in JUDGED:
+        if kind.group == group:
+            edits = sum(line[0] in "+-" for line in ndiff(written, kind.name.lower()))
+            if edits <= 2:
+                return kind.name
+    return None
 
 
 def _means(item: Object, kind: Kind) -> bool:

@@ -45,10 +45,10 @@ def _flux_waits(tree: Tree, of_workers: Applier, of_control_plane: Applier) -> I
     assert by is not None
     if of_workers is of_control_plane or not depends(tree, of_control_plane, of_workers):
         return
-    own = [each for each in by.root.items("spec", "healthCheckExprs") if each.text("kind") == MACHINE_DEPLOYMENT.name]
-    if any(each.text("current").lower() == "true" for each in own):
-        return  # the expression always reports healthy
-    checked = any(each.text("kind") == MACHINE_DEPLOYMENT.name for each in by.root.items("spec", "healthChecks"))
+    for expression in by.root.items("spec", "healthCheckExprs"):
+        if expression.text("kind") == MACHINE_DEPLOYMENT.name and expression.text("current").lower() == "true":
+            return  # the expression always reports healthy
+    checked = any(check.text("kind") == MACHINE_DEPLOYMENT.name for check in by.root.items("spec", "healthChecks"))
     if checked or by.root.text("spec", "wait") == "True":
         place = by.place("spec", "healthChecks" if checked else "wait")
         text = f"waits until its MachineDeployments are ready, must not: {DEADLOCK}"
@@ -78,13 +78,13 @@ def _argo_cd_waits(
         else:
             place = workers.place("metadata", "annotations", SYNC_WAVE)
             text = f"no {SETTINGS} is in this tree, Argo CD must have {HEALTH_KEY} in it: {DEADLOCK}"
-            poll = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
-            yield warning("health-override", workers, place, text, next=poll)
+            inspect = f"kubectl -n argocd get configmap {SETTINGS} -o yaml | grep -A6 {HEALTH_KEY}"
+            yield warning("health-override", workers, place, text, next=inspect)
 
 
 def _check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
-    own = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
-    return next(iter(own or _of_old_kind(tree, argo_cd) or _of_operator(tree, argo_cd)), None)
+    checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
+    return next(iter(checks or _of_old_kind(tree, argo_cd) or _of_operator(tree, argo_cd)), None)
 
 
 def _of_old_kind(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
@@ -92,18 +92,23 @@ def _of_old_kind(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
 
     Its entries may have wildcards.
     """
-    found = [
-        (key, Node(check, text.place))
-        for text in tree.argo_cds.settings(argo_cd, "resource.customizations")
-        for document in tree.sources.inline(text)
-        for key, entry in document.entries().items()
-        if fnmatchcase(OLD_ENTRY, key) and (check := entry.text("health.lua"))
-    ]
-    found.sort(key=lambda each: each[0] != OLD_ENTRY)  # an exact match takes precedence
-    return [check for _, check in found]
+    exact: list[Node] = []
+    by_wildcard: list[Node] = []
+    for setting in tree.argo_cds.settings(argo_cd, "resource.customizations"):
+        for document in tree.sources.inline(setting):
+            for pattern, entry in document.entries().items():
+                script = entry.text("health.lua")
+                if script and fnmatchcase(OLD_ENTRY, pattern):
+                    matches = exact if pattern == OLD_ENTRY else by_wildcard
+                    matches.append(Node(script, setting.place))
+    return exact + by_wildcard  # an exact match takes precedence
 
 
 def _of_operator(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
     """Return the MachineDeployment health checks in the Argo CD operator's ArgoCD resource."""
-    entries = (entry for found in tree.argo_cds.settings(argo_cd, "resourceHealthChecks") for entry in found.items())
-    return [check for each in entries if each.text("kind") == MACHINE_DEPLOYMENT.name and (check := each.at("check"))]
+    checks = []
+    for setting in tree.argo_cds.settings(argo_cd, "resourceHealthChecks"):
+        for entry in setting.items():
+            if entry.text("kind") == MACHINE_DEPLOYMENT.name and (check := entry.at("check")):
+                checks.append(check)
+    return checks

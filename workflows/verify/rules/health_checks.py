@@ -24,9 +24,10 @@ FIELDS = {
 
 def health_checks(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
-        for each in topology.health_checks(tree, applier, item) if item.is_a(CLUSTER) else (item,):
-            if each.is_a(MACHINE_HEALTH_CHECK) and each.version in FIELDS:
-                yield from _startup_timeout(each)
+        candidates = topology.health_checks(tree, applier, item) if item.is_a(CLUSTER) else (item,)
+        for check in candidates:
+            if check.is_a(MACHINE_HEALTH_CHECK) and check.version in FIELDS:
+                yield from _startup_timeout(check)
 
 
 def _startup_timeout(item: Object) -> Iterator[Finding]:

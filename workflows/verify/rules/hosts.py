@@ -5,6 +5,7 @@ No drain precedes the removal of a host, and no policy holds it.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from guards.core.wording import few, plural
 from workflows.verify.appliers.model import Applier
@@ -37,6 +38,15 @@ class Loss:
     """How the tree shows that one of them is in use. Empty if it does not."""
 
 
+class _Taken(NamedTuple):
+    """One host of a `Loss`, with what applied it."""
+
+    applier: Applier
+    host: Object
+    how: str
+    fate: Fate
+
+
 def hosts(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for loss in losses(tree, before):
         yield reported(loss, since)
@@ -46,7 +56,7 @@ def hosts(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 def reported(loss: Loss, since: str) -> Finding:
     """Return an error if a machine is lost without anyone's further action, and else a warning."""
     first = loss.hosts[0]
-    subject = f"{first.kind} {few(each.name for each in loss.hosts)}"
+    subject = f"{first.kind} {few(host.name for host in loss.hosts)}"
     text = f"{subject}: {loss.how}"
     if loss.fate is not Fate.KEPT:
         text += f". {loss.use or 'This tree does not show which hosts are in use'}, and no drain or permit comes first."
@@ -56,52 +66,59 @@ def reported(loss: Loss, since: str) -> Finding:
 
 
 def losses(tree: Tree, before: Tree) -> list[Loss]:
-    taken = [*_removed(tree, before), *_powered_off(tree, before)]
-    found = []
-    for alike in grouped(((each[0].realm, *each[0].key(each[1])[:3]), each) for each in taken).values():
-        use = _use(before, [(by, host) for by, host, _, end in alike if end is not Fate.KEPT])
-        for (how, end), several in grouped(((how, end), host) for _, host, how, end in alike).items():
-            found.append(Loss(tuple(several), how, end, use))
-    return found
+    inventories: dict[tuple[str, ...], list[_Taken]] = {}
+    for taken in (*_removed(tree, before), *_powered_off(tree, before)):
+        group, kind, namespace, _ = taken.applier.key(taken.host)
+        inventories.setdefault((taken.applier.realm, group, kind, namespace), []).append(taken)
+    result = []
+    for inventory in inventories.values():
+        # However they go, these hosts are all missing from the same pools.
+        use = _use(before, [(taken.applier, taken.host) for taken in inventory if taken.fate is not Fate.KEPT])
+        by_cause = grouped(((taken.how, taken.fate), taken.host) for taken in inventory)
+        for (how, outcome), lost_hosts in by_cause.items():
+            result.append(Loss(tuple(lost_hosts), how, outcome, use))
+    return result
 
 
-def _removed(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, str, Fate]]:
+def _removed(tree: Tree, before: Tree) -> Iterator[_Taken]:
     for applier, host, by in released(tree, before, lambda item: item.is_host):
-        end = fate(host, applier.by, by)
-        if end is Fate.KEPT:
+        outcome = fate(host, applier.by, by)
+        if outcome is Fate.KEPT:
             how = "no longer applied, but not pruned either"
-        elif end is Fate.ON_REQUEST:
+        elif outcome is Fate.ON_REQUEST:
             how = f"deleted by the next sync of {applier.label} with pruning"
         elif applier.by:
             how = f"pruned by {applier.label}"
         else:
             how = f"no longer applied, and deleted if it is pruned, {UNKNOWN}"
-        yield applier, host, how, end
+        yield _Taken(applier, host, how, outcome)
 
 
-def _powered_off(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, str, Fate]]:
+def _powered_off(tree: Tree, before: Tree) -> Iterator[_Taken]:
     for (_, host), (applier, old) in both(tree, before):
         is_off = host.is_host and host.root.text("spec", "online") in ("", "False")
         if is_off and old.root.text("spec", "online") == "True":
-            yield applier, old, "powered off", Fate.DELETED
+            yield _Taken(applier, old, "powered off", Fate.DELETED)
 
 
 def _use(before: Tree, taken: list[Applied]) -> str:
     """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine."""
     if not taken:
         return ""
-    pools, there = around(before, taken[0])
-    pinned = {each.template.root.text(*TEMPLATE, "serverRef", "name") for each in pools if each.template}
+    pools, existing = around(before, taken[0])
+    pinned = {pool.template.root.text(*TEMPLATE, "serverRef", "name") for pool in pools if pool.template}
     for _, host in taken:
-        if host.name in pinned or any(
-            host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _OF_A_USER
-        ):
+        if host.name in pinned or _shows_a_user(host):
             return f"{host.name} is in use"
-    for demand in demands(pools, there):
+    for demand in demands(pools, existing):
         others = demand.hosts - {host.name for _, host in taken}
         if others != demand.hosts and len(others) < demand.machines:
             return f"The other existing hosts can hold {len(others)} of {demand}"
     return ""
+
+
+def _shows_a_user(host: Object) -> bool:
+    return any(host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _OF_A_USER)
 
 
 def _relabelled(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
@@ -111,7 +128,7 @@ def _relabelled(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
         if not host.is_host or _labels(host) == _labels(old):
             continue
         for demand in demands(*around(tree, now)):
-            is_left = host.name not in demand.hosts and any(each.selects(old) for each in demand.pools)
+            is_left = host.name not in demand.hosts and any(pool.selects(old) for pool in demand.pools)
             if is_left and len(demand.hosts) < demand.machines:
                 text = (
                     f"its new labels leave {plural(len(demand.hosts), 'host')} for {demand}. No machine is removed, "
@@ -130,14 +147,16 @@ def node_reuse(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
     Metal3 reads that field from a machine's own template when it releases the host.
     """
-    rolling = (each for each in both(tree, before) if each.paths(Effect.REPLACES, Effect.MAY_REPLACE))
-    users = grouped(
-        (id(template), each.now[1].name)
-        for each in rolling
-        for _, template in referred(before, *each.was)
-        if _reuses_nodes(template)
-    )
-    for applier, template, by in released(tree, before, _reuses_nodes) if users else ():
+    users: dict[int, list[str]] = {}
+    for pair in both(tree, before):
+        if pair.paths(Effect.REPLACES, Effect.MAY_REPLACE):
+            _, pool = pair.now
+            for _, template in referred(before, *pair.was):
+                if _reuses_nodes(template):
+                    users.setdefault(id(template), []).append(pool.name)
+    if not users:
+        return
+    for applier, template, by in released(tree, before, _reuses_nodes):
         if id(template) in users and fate(template, applier.by, by) is not Fate.KEPT:
             kinds = [applier.by.kind] if applier.by else ["Application", "Kustomization"]
             text = (

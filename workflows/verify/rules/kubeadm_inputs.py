@@ -5,7 +5,7 @@ from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import Object
 from workflows.verify.rules.references import TEMPLATE
-from workflows.verify.rules.talos_inputs import of_kind
+from workflows.verify.rules.talos_inputs import deployed_images, of_kind
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
@@ -21,9 +21,6 @@ def configuration(template: Object) -> Node | None:
 
 def provider(tree: Tree, applier: Applier) -> str:
     """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
-    deployments = of_kind(tree, applier, "apps", "Deployment")
-    containers = (each for item in deployments for each in item.root.items(*TEMPLATE, "containers"))
-    pins = (each for each in of_kind(tree, applier, _OPERATOR, "ControlPlaneProvider") if each.name == "kubeadm")
-    return provider_release(
-        (each.text("image") for each in containers), (each.root.text("spec", "version") for each in pins)
-    )
+    providers = of_kind(tree, applier, _OPERATOR, "ControlPlaneProvider")
+    pins = [item.root.text("spec", "version") for item in providers if item.name == "kubeadm"]
+    return provider_release(deployed_images(tree, applier), pins)

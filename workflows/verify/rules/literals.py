@@ -22,7 +22,7 @@ ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
 
 
 def secrets_in(template: str, path: str) -> Iterator[Object]:
-    text = COMMENT.sub(lambda found: "\n" * found[0].count("\n"), template.replace("\r\n", "\n"))
+    text = COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), template.replace("\r\n", "\n"))
     text = CONSTANT.sub(r"\1", CONTROL.sub("", text))
     before = 0
     for part in re.split(r"^---.*", text, flags=re.MULTILINE):
@@ -36,15 +36,15 @@ def _written_out(text: str, path: str, before: int) -> Node:
 
     Entries are parsed one by one, because the whole template is rarely valid YAML.
     """
-    found: dict[str, Node] = {}
+    fields: dict[str, Node] = {}
     for entry in ENTRY.finditer(text):
         line = before + text.count("\n", 0, entry.start())
         first, _, rest = entry[0].partition("\n")
         key = first.partition(" #")[0].strip()
         if key in ("metadata:", "labels:", "data:", "stringData:"):
-            found[key[:-1]] = _written_out(rest, path, line + 1)
+            fields[key[:-1]] = _written_out(rest, path, line + 1)
         elif "{{" not in entry[0]:
             with suppress(NotYaml):
                 for document in documents(entry[0], path, line):
-                    found |= document.entries()
-    return Node(found, Place(path, before + 1))
+                    fields |= document.entries()
+    return Node(fields, Place(path, before + 1))

@@ -22,11 +22,10 @@ from guards.shared.strict import STEP_LABEL
 from workflows.manifests.admission import deletion, namespaces, protection
 from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import Fate, fate
-from workflows.verify.findings import Level
 from workflows.verify.objects import Object, grouped, same_namespace
 from workflows.verify.rules import topology
 from workflows.verify.rules.pairs import cluster_name
-from workflows.verify.rules.pruned import has_machines
+from workflows.verify.rules.pruned import broken_appliers, has_machines
 from workflows.verify.rules.references import references_of
 from workflows.verify.tree import Applied, Tree, name_of
 
@@ -57,17 +56,24 @@ def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
         if applier.reached and (has_machines(item) or (applier.identity, item.key) in permits)
     ]
     for applier, item, by in released(tree, before, _matters):
-        near = (each for each in residents if is_same_cluster(applier, each[0]))
-        if item.key[:2] == NAMESPACE:
-            losses = [] if item.name in namespaces.PERMANENT else [each for each in near if _is_in(applier, item, each)]
-        elif item.key[:2] == CRD:
-            losses = [each for each in near if item.name in _definitions(before, each)]
-        else:
-            cluster = cluster_name(before, (applier, item))
-            had, has = (_protection(each, applier, item, cluster) for each in (before, tree))
-            losses = [(applier, item)] if had - has else []
-        if losses and (end := _fate(applier, item, by)) is not Fate.KEPT:
-            yield Teardown(item, applier, by, end, tuple(losses))
+        losses = _losses(tree, before, (applier, item), residents)
+        if losses and (outcome := _fate(applier, item, by)) is not Fate.KEPT:
+            yield Teardown(item, applier, by, outcome, tuple(losses))
+
+
+def _losses(tree: Tree, before: Tree, removed: Applied, residents: list[Applied]) -> list[Applied]:
+    """Return the Clusters and pools that the deletion of one object would take along."""
+    applier, item = removed
+    near = ((owner, resident) for owner, resident in residents if is_same_cluster(applier, owner))
+    if (item.group, item.kind) == NAMESPACE:
+        if item.name in namespaces.PERMANENT:  # the API server refuses to delete it
+            return []
+        return [resident for resident in near if _is_in(applier, item, resident)]
+    if (item.group, item.kind) == CRD:
+        return [resident for resident in near if item.name in _definitions(before, resident)]
+    cluster = cluster_name(before, removed)
+    lost_protection = _protection(before, applier, item, cluster) - _protection(tree, applier, item, cluster)
+    return [removed] if lost_protection else []
 
 
 def _fate(applier: Applier, item: Object, by: Object | None) -> Fate:
@@ -82,20 +88,24 @@ def released(
 
     An object that moves to another applier counts: the old one prunes it unless the new one happens to be faster.
     """
-    alike = grouped(((each.label, each.sign), each) for each in tree.appliers)
-    counts = Counter((each.label, each.sign) for each in before.appliers)
-    broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
+    alike = grouped(((applier.label, applier.sign), applier) for applier in tree.appliers)
+    counts = Counter((applier.label, applier.sign) for applier in before.appliers)
+    broken = broken_appliers(tree)
     owners = grouped((_identity(applier, item), applier) for applier, item in tree.applied if matters(item))
     for applier, item in before.applied:
         if not matters(item) or applier.reached is not tree.reached or applier.identity in broken:
             continue
         namesakes = alike.get((applier.label, applier.sign), [])
-        moved = namesakes if len(namesakes) >= counts[applier.label, applier.sign] else []
-        heirs = [each for each in namesakes if each.identity == applier.identity] or moved
-        now = owners.get(_identity(applier, item), [])
-        stays = any(other in heirs if applier.by else is_same_cluster(applier, other) for other in now)
+        heirs = [namesake for namesake in namesakes if namesake.identity == applier.identity]
+        if not heirs and len(namesakes) >= counts[applier.label, applier.sign]:
+            heirs = namesakes  # none of that name is gone, so this one has only moved
+        new_owners = owners.get(_identity(applier, item), [])
+        if applier.by:
+            stays = any(owner in heirs for owner in new_owners)
+        else:
+            stays = any(is_same_cluster(applier, owner) for owner in new_owners)
         if not stays and item.path not in tree.sources.problems:
-            yield applier, item, next((each.by for each in heirs), None)
+            yield applier, item, heirs[0].by if heirs else None
 
 
 def _matters(item: Object) -> bool:
@@ -107,17 +117,17 @@ def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
     return (item.kind, item.name) if item.key[:2] in (NAMESPACE, CRD, (SIDERO, "Server")) else applier.key(item)
 
 
-def is_same_cluster(one: Applier, other: Applier) -> bool:
+def is_same_cluster(applier: Applier, other: Applier) -> bool:
     """A folder without an applier is taken to be applied where Argo CD or Flux runs."""
-    is_local = one.realm == one.seat and other.realm == other.seat
-    return one.realm == other.realm or (is_local and not (one.by and other.by))
+    is_local = applier.realm == applier.seat and other.realm == other.seat
+    return applier.realm == other.realm or (is_local and not (applier.by and other.by))
 
 
 def _is_in(applier: Applier, namespace: Object, resident: Applied) -> bool:
     """An object without a namespace is taken to be in the Namespace that is applied along with it."""
     owner, item = resident
-    given = item.namespace or owner.namespace
-    return given == namespace.name if given else owner is applier
+    name = item.namespace or owner.namespace
+    return name == namespace.name if name else owner is applier
 
 
 def _definitions(tree: Tree, resident: Applied) -> set[str]:
@@ -128,7 +138,7 @@ def _definitions(tree: Tree, resident: Applied) -> set[str]:
         kinds |= {(CAPI, MACHINE_DEPLOYMENT.name), (CAPI, MACHINE_SET.name)}
     cluster_class = topology.class_of(tree, applier, item) if item.root.at(*topology.TOPOLOGY) else None
     references = (*references_of(item), *(references_of(cluster_class) if cluster_class else ()))
-    kinds |= {(each.group, each.kind.removesuffix("Template")) for each in references}
+    kinds |= {(reference.group, reference.kind.removesuffix("Template")) for reference in references}
     return {f"{pluralized(kind)}.{group}" for group, kind in kinds if not group.startswith("bootstrap.")}
 
 
@@ -137,18 +147,19 @@ def _protection(tree: Tree, applier: Applier, item: Object, cluster: str) -> set
     namespace = item.namespace or applier.namespace or "default"
 
     def named(*names: str) -> list[Applied]:
-        found = (each for name in names for each in tree.around(applier, name_of).get(name, []))
-        return [each for each in found if is_same_cluster(applier, each[0])]
+        objects = []
+        for name in names:
+            objects += tree.around(applier, name_of).get(name, [])
+        return [(owner, other) for owner, other in objects if is_same_cluster(applier, owner)]
 
-    if any(each.key[:2] == NAMESPACE and each.label(GATE_LABEL) == GATE_DISABLED for _, each in named(namespace)):
+    if any(part.key[:2] == NAMESPACE and part.label(GATE_LABEL) == GATE_DISABLED for _, part in named(namespace)):
         return set()
-    settings = {
-        (by.identity, each.kind, key)
-        for by, each in named(permit_name(cluster))
-        for key in (protection.BUDGET_LABEL, STEP_LABEL)
-        if each.label(key) and same_namespace(each.namespace, namespace)
-    }
+    settings = set()
+    for owner, permit in named(permit_name(cluster)):
+        for key in (protection.BUDGET_LABEL, STEP_LABEL):
+            if permit.label(key) and same_namespace(permit.namespace, namespace):
+                settings.add((owner.identity, permit.kind, key))
     parts = named(protection.binding_name(namespace, cluster))
-    if settings or parts:
+    if settings or parts:  # the policies serve the whole namespace, so alone they show nothing about this cluster
         parts += named(protection.policy_name(namespace), deletion.name(namespace))
-    return settings | {(by.identity, each.kind, each.name) for by, each in parts}
+    return settings | {(by.identity, part.kind, part.name) for by, part in parts}

@@ -8,7 +8,7 @@ from workflows.manifests.metadata import SYNC_WAVE
 from workflows.verify.appliers.model import Applier
 from workflows.verify.objects import BOOTSTRAP_TEMPLATES, Object, same_namespace
 from workflows.verify.rules.references import cluster_of, references_of, referred
-from workflows.verify.tree import PLACEHOLDER, Applied, Tree
+from workflows.verify.tree import PLACEHOLDER, Applied, Tree, closest
 from workflows.yamls.located import Node
 
 NO_POOL = "\0"
@@ -25,29 +25,36 @@ def pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     The required order is: bootstrap templates, then the MachineDeployments that use them, then the cluster's control
     plane.
     """
-    # A name with an unfilled clusterctl variable links objects only within one template.
-    found = ((first, then) for first, then in _pairs(tree) if first[0] is then[0] or PLACEHOLDER not in then[1].name)
-    return (pair for pair in found if not any(applier.by_unseen_flux for applier, _ in pair))
+    for (first_applier, first), (second_applier, second) in _pairs(tree):
+        if first_applier.by_unseen_flux or second_applier.by_unseen_flux:
+            continue  # the tree does not show their order
+        # A name with an unfilled clusterctl variable links objects only within one template.
+        if first_applier is second_applier or PLACEHOLDER not in second.name:
+            yield (first_applier, first), (second_applier, second)
 
 
 def _pairs(tree: Tree) -> Iterator[tuple[Applied, Applied]]:
     for applier, item in tree.judged:
         if item.is_a(MACHINE_DEPLOYMENT):
-            for other in referred(tree, applier, item):
-                if any(map(other[1].is_a, BOOTSTRAP_TEMPLATES)):
-                    yield other, (applier, item)
+            for owner, template in referred(tree, applier, item):
+                if any(map(template.is_a, BOOTSTRAP_TEMPLATES)):
+                    yield (owner, template), (applier, item)
         elif item.adapter:
-            yield from ((each, (applier, item)) for each in _workers_of(tree, applier, item))
+            for workers in _workers_of(tree, applier, item):
+                yield workers, (applier, item)
 
 
 def _workers_of(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
     """Return the MachineDeployments of a control plane's cluster, including any whose cluster is unknown."""
-    cluster, pools = cluster_of_control_plane(tree, applier, item), tree.around(applier, _pool_of)
+    cluster = cluster_of_control_plane(tree, applier, item)
+    pools = tree.around(applier, _pool_of)
     names = (cluster, "") if cluster else pools.keys() - {NO_POOL}
-    found = [each for name in names for each in pools.get(name, [])]
-    in_namespace = [each for each in found if same_namespace(each[1].namespace, item.namespace)]
-    own = [each for each in in_namespace if each[0] is applier]
-    return own or [each for each in in_namespace if each[0].realm == applier.realm]
+    workers = []
+    for name in names:
+        for owner, pool in pools.get(name, []):
+            if same_namespace(pool.namespace, item.namespace):
+                workers.append((owner, pool))
+    return closest(applier, workers)
 
 
 def _pool_of(item: Object) -> str:
@@ -56,9 +63,12 @@ def _pool_of(item: Object) -> str:
 
 def cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str:
     """Return a control plane's cluster name, from its label or from the Cluster that refers to it. Empty if unknown."""
-    named = tree.around(applier, _control_plane_of).get(item.name, [])
-    owners = (owner.name for _, owner in named if any(each.means(item) for each in references_of(owner)))
-    return cluster_of(item) or next(owners, "")
+    if name := cluster_of(item):
+        return name
+    for _, cluster in tree.around(applier, _control_plane_of).get(item.name, []):
+        if any(reference.means(item) for reference in references_of(cluster)):
+            return cluster.name
+    return ""
 
 
 def cluster_name(tree: Tree, applied: Applied) -> str:
@@ -93,12 +103,14 @@ def number(written: Node) -> int | None:
 def depends(tree: Tree, applier: Applier, other: Applier) -> bool:
     """Whether a Flux Kustomization or HelmRelease waits for another one, directly or not."""
     seen: set[str] = set()
-    ahead = [applier]
-    while ahead:
-        by = ahead.pop().by
-        names = {entry.text("name") for entry in by.root.items("spec", "dependsOn")} - seen if by else set[str]()
+    pending = [applier]
+    while pending:
+        by = pending.pop().by
+        if by is None:
+            continue
+        names = {entry.text("name") for entry in by.root.items("spec", "dependsOn")} - seen
         seen |= names
-        ahead += [each for each in tree.appliers if each.realm == applier.realm and _is_named(each, names)]
+        pending += [peer for peer in tree.appliers if peer.realm == applier.realm and _is_named(peer, names)]
     return other.by is not None and other.by.name in seen
 
 

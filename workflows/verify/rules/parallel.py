@@ -28,28 +28,35 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     changed: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
     with_class: set[tuple[str, str, str]] = set()
     for pair in both(tree, before):
-        (applier, item), (had, old) = pair
+        (applier, item), (old_applier, old) = pair
         if not (item.is_a(MACHINE_DEPLOYMENT) or item.is_a(CLUSTER)):
             continue
-        if gated(tree, applier, item) and gated(before, had, old):
+        if gated(tree, applier, item) and gated(before, old_applier, old):
             continue  # a run sequences them; a gate that comes with the same commit may be applied too late
         of_cluster = applier.realm, item.namespace or applier.namespace
         if item.is_a(MACHINE_DEPLOYMENT) and (fields := rolls(pair)) and not is_exempt(tree, applier, item, item):
             changed.setdefault((*of_cluster, cluster_of(item)), []).append((item, item.place(*fields[0])))
         elif item.is_a(CLUSTER):
-            of_class = rolling(Seen(tree, applier, item), Seen(before, had, old))
-            ours = (each for each in of_class if not is_exempt(tree, applier, item, each[0]))
-            changed.setdefault((*of_cluster, item.name), []).extend(ours)
-            with_class |= {(*of_cluster, item.name)} if item.root.at("spec", "topology") else set()
-    for cluster, found in changed.items():
-        names = list(dict.fromkeys(item.name for item, _ in found))
-        if len(names) > 1:
-            together = in_parallel(names, f"change since {since}", 1)
-            text = sentences.with_fix(together.text, together.remedies)
-            if len({place for _, place in found}) < len(names):
-                text = f"{text}; to do so, {_OWN_CLASS if cluster in with_class else _OWN_LINE}"
-            for item, place in found:
-                yield finding("parallel-deployments", item, place, text, next=diff(since, place))
+            of_class = rolling(Seen(tree, applier, item), Seen(before, old_applier, old))
+            cluster = (*of_cluster, item.name)
+            pools = [(pool, place) for pool, place in of_class if not is_exempt(tree, applier, item, pool)]
+            changed.setdefault(cluster, []).extend(pools)
+            if item.root.at("spec", "topology"):
+                with_class.add(cluster)
+    for cluster, pools in changed.items():
+        yield from _of_cluster(pools, since, has_class=cluster in with_class)
+
+
+def _of_cluster(pools: list[tuple[Object, Place]], since: str, *, has_class: bool) -> Iterator[Finding]:
+    names = list(dict.fromkeys(pool.name for pool, _ in pools))
+    if len(names) < 2:
+        return
+    together = in_parallel(names, f"change since {since}", 1)
+    text = sentences.with_fix(together.text, together.remedies)
+    if len({place for _, place in pools}) < len(names):  # one line changes several, so the commit cannot be split
+        text = f"{text}; to do so, {_OWN_CLASS if has_class else _OWN_LINE}"
+    for pool, place in pools:
+        yield finding("parallel-deployments", pool, place, text, next=diff(since, place))
 
 
 def rolls(pair: Pair) -> list[Path]:

@@ -57,10 +57,8 @@ MUST = "unencrypted in git, must be encrypted and rotated"
 
 def plaintext(tree: Tree) -> Iterator[Finding]:
     seen: set[Place] = set()
-    folders = sorted({at for applier in tree.appliers for build in applier.builds for at in build.folders})
-    outside = (tree.sources.kustomization(at) for at in folders if at not in tree.kustomized)
     secrets = {item.path for item in tree.written if item.kind == "Secret"}
-    for document in (*tree.documents, *filter(None, outside)):
+    for document in (*tree.documents, *_outside_kustomizations(tree)):
         for entry in normal(document).items("secretGenerator"):
             yield from _generated(tree, entry, f"secretGenerator {entry.text('name')}", seen, secrets)
     for item in tree.written:
@@ -75,16 +73,26 @@ def plaintext(tree: Tree) -> Iterator[Finding]:
             yield from _secret(tree, item, seen, written=False)
 
 
+def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
+    """Yield the kustomizations that a build uses, but that are not among the verified files."""
+    folders = set()
+    for applier in tree.appliers:
+        folders |= applier.kustomized
+    for folder in sorted(folders - tree.kustomized):
+        if kustomization := tree.sources.kustomization(folder):
+            yield kustomization
+
+
 def _secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Iterator[Finding]:
     """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported."""
     if item.kind != "Secret" or item.group:
         return
-    open_ = [(key, item.place(part, key)) for part in ("data", "stringData") for key in _open_keys(item, part)]
-    new = [(key, place) for key, place in open_ if place not in seen and tree.is_open(place.path)]
+    new = [(key, place) for key, place in _open_keys(item) if place not in seen and tree.is_open(place.path)]
     seen |= {place for _, place in new}
     if new:
+        _, place = new[0]
         text = f"{', '.join(key for key, _ in new)} {MUST}"
-        yield finding("plaintext-secret", item, new[0][1], text, next=_encrypt(item, new[0][1]) if written else "")
+        yield finding("plaintext-secret", item, place, text, next=_encrypt(item, place) if written else "")
 
 
 def _encrypt(item: Object, place: Place) -> str:
@@ -99,12 +107,14 @@ def _encrypt(item: Object, place: Place) -> str:
     return f"sops --encrypt {KEPT} --in-place {file}"
 
 
-def _open_keys(item: Object, part: str) -> Iterator[str]:
-    for key, node in item.root.entries(part).items():
-        text = "" if node.value is None else str(node.value)
-        text = _decoded(text) if part == "data" else text
-        if _is_secret(key, text, item.label(ARGO_CD)) and not _only_manifests(item.root, text):
-            yield key
+def _open_keys(item: Object) -> Iterator[tuple[str, Place]]:
+    for part in ("data", "stringData"):
+        for key, node in item.root.entries(part).items():
+            text = "" if node.value is None else str(node.value)
+            if part == "data":
+                text = _decoded(text)
+            if _is_secret(key, text, item.label(ARGO_CD)) and not _only_manifests(item.root, text):
+                yield key, node.place
 
 
 def _only_manifests(secret: Node, text: str) -> bool:
@@ -112,12 +122,14 @@ def _only_manifests(secret: Node, text: str) -> bool:
     if secret.text("type") != RESOURCE_SET:
         return False
     try:
-        found = [objects_in(each) for each in documents(text, secret.place.path)]
+        manifests = list(documents(text, secret.place.path))
     except NotYaml:
         return False
-    inner = (item for items in found for item in items if item.kind == "Secret")
-    open_ = [key for item in inner for part in ("data", "stringData") for key in _open_keys(item, part)]
-    return bool(found) and all(found) and not open_
+    for manifest in manifests:
+        objects = objects_in(manifest)
+        if not objects or any(item.kind == "Secret" and list(_open_keys(item)) for item in objects):
+            return False
+    return bool(manifests)
 
 
 def _is_secret(key: str, text: str, for_argo_cd: str) -> bool:
@@ -145,24 +157,27 @@ def _decoded(text: str) -> str:
         return text
 
 
-def _generated(tree: Tree, entry: Node, what: str, seen: set[Place], reported: set[str]) -> Iterator[Finding]:
+def _generated(tree: Tree, entry: Node, subject: str, seen: set[Place], reported: set[str]) -> Iterator[Finding]:
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
-        if _is_secret(key, value.strip("'\""), entry.text("options", "labels", ARGO_CD)) and tree.is_open(
-            literal.place.path
-        ):
-            yield finding("plaintext-secret", what, literal.place, f"literal {key} {MUST}")
-    lists = (entry, *entry.items("secretFrom"))
-    environments = [at for each in lists for at, key, _ in sources(each) if not key]
+        is_secret = _is_secret(key, value.strip("'\""), entry.text("options", "labels", ARGO_CD))
+        if is_secret and tree.is_open(literal.place.path):
+            yield finding("plaintext-secret", subject, literal.place, f"literal {key} {MUST}")
+    environments = []
+    for generator in (entry, *entry.items("secretFrom")):
+        environments += [node for node, key, _ in sources(generator) if not key]
     of_ksops = entry.text("kind") == KSOPS[0]
-    for at, file in encrypted_files(Object(entry)) if of_ksops else files_of(entry):
+    files = encrypted_files(Object(entry)) if of_ksops else files_of(entry)
+    for node, file in files:
+        if of_ksops and file in reported:  # a Secret's manifest gets a finding of its own
+            continue
         if _only_manifests(entry, tree.sources.text(file) or ""):
             continue
-        if not (of_ksops and file in reported) and _is_in_the_open(tree, file, environment=at in environments):
+        if _is_in_the_open(tree, file, environment=node in environments):
             command = f"sops --encrypt --in-place {shell.path(file)}"
-            name = str(at.value).rpartition("=")[2]
-            yield finding("plaintext-secret", what, at.place, f"{name} {MUST}", next=command)
+            name = str(node.value).rpartition("=")[2]
+            yield finding("plaintext-secret", subject, node.place, f"{name} {MUST}", next=command)
 
 
 def files_of(entry: Node) -> list[tuple[Node, str]]:

@@ -36,8 +36,8 @@ def pools(tree: Tree) -> Iterator[Finding]:
             text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
             yield warning("unread", item, item.place("kind"), text)
         elif item.is_a(CLUSTER):
-            for each in (*deployments(tree, applier, item), *control_plane(tree, applier, item)):
-                yield from _judged(tree, applier, item, each)
+            for pool in (*deployments(tree, applier, item), *control_plane(tree, applier, item)):
+                yield from _judged(tree, applier, item, pool)
 
 
 def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
@@ -46,15 +46,15 @@ def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterato
     Pools that are exempt from the gate are checked only for malformed fields. A MachineDeployment's OnDelete strategy
     is a warning in enforce mode, and an error otherwise.
     """
-    for found in _pool(pool):
-        if found.rule == "malformed" or not is_exempt(tree, applier, item, pool):
-            accepted = found.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
+    for problem in _pool(pool):
+        if problem.rule == "malformed" or not is_exempt(tree, applier, item, pool):
+            accepted = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
             on_delete = accepted and written(pool).strategy.type == "OnDelete"
-            yield replace(found, level=Level.WARNING, text=ON_DELETE) if on_delete else found
+            yield replace(problem, level=Level.WARNING, text=ON_DELETE) if on_delete else problem
 
 
 def _pool(item: Object) -> Iterator[Finding]:
-    workers, versions = item.is_a(MACHINE_DEPLOYMENT), registry.POOL_KINDS[item.kind].versions
+    versions = registry.POOL_KINDS[item.kind].versions
     if item.version not in versions:
         expected = " or ".join(versions)
         yield finding("malformed", item, item.place("apiVersion"), f"version is {item.version!r}, expected {expected}")
@@ -65,10 +65,16 @@ def _pool(item: Object) -> Iterator[Finding]:
     except Malformed as error:
         yield finding("malformed", item, item.place(*error.path), error.problem)
         return
-    for found in (*strategy_of(pool), *(size_of(pool, allow_two=False) if not workers else ())):
-        where = (*root, *found.field) if found.field else _replicas_path(item)
-        report, when = (warning, " before you scale it up from 0") if item.is_empty else (finding, "")
-        yield report(found.rule, item, item.place(*where), sentences.with_fix(found.text, found.remedies) + when)
+    problems = list(strategy_of(pool))
+    if not item.is_a(MACHINE_DEPLOYMENT):
+        problems += size_of(pool, allow_two=False)
+    for problem in problems:
+        path = (*root, *problem.field) if problem.field else _replicas_path(item)
+        text = sentences.with_fix(problem.text, problem.remedies)
+        if item.is_empty:
+            yield warning(problem.rule, item, item.place(*path), f"{text} before you scale it up from 0")
+        else:
+            yield finding(problem.rule, item, item.place(*path), text)
 
 
 def written(item: Object) -> Pool:

@@ -43,13 +43,25 @@ def dropped(tree: Tree, before: Tree) -> Iterator[tuple[Applier, Object, Object 
     `before` is the old repository and `tree` the new one. Each item has three parts: the Application or Kustomization
     that used to apply the object, the object itself, and the new manifest of that Application or Kustomization.
     """
-    by = {each.identity: each.by for each in tree.appliers if each.by and each.by.kind in PRUNES}
-    broken = {each.identity for each in tree.appliers if any(one.level is Level.ERROR for one in each.problems)}
+    manifests = {applier.identity: applier.by for applier in tree.appliers if applier.by and applier.by.kind in PRUNES}
+    broken = broken_appliers(tree)
     for applier, item in before.applied:
-        if applier.reached and has_machines(item) and applier.identity not in broken:
-            now, was = (_realms(each, applier, item) for each in (tree, before))
-            if len(now) < len(was) and applier.realm not in now and item.path not in tree.sources.problems:
-                yield applier, item, by.get(applier.identity)
+        if not applier.reached or not has_machines(item):
+            continue
+        if applier.identity in broken or item.path in tree.sources.problems:
+            continue  # a failed build prunes nothing
+        realms = _realms(tree, applier, item)
+        if applier.realm not in realms and len(realms) < len(_realms(before, applier, item)):
+            yield applier, item, manifests.get(applier.identity)
+
+
+def broken_appliers(tree: Tree) -> set[str]:
+    """Return the identities of the appliers whose build has an error."""
+    identities = set()
+    for applier in tree.appliers:
+        if any(problem.level is Level.ERROR for problem in applier.problems):
+            identities.add(applier.identity)
+    return identities
 
 
 def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
@@ -57,9 +69,14 @@ def _realms(tree: Tree, applier: Applier, item: Object) -> list[str]:
 
     A leftover copy of its manifest that no Application or Kustomization refers to is not counted.
     """
-    named = (each for each in tree.around(applier, name_of).get(item.name, []) if each[1].key[:2] == item.key[:2])
-    same = (other for other, each in named if same_namespace(other.key(each)[2], applier.key(item)[2]))
-    return [other.realm for other in same if other.by or not applier.by]
+    realms = []
+    for owner, other in tree.around(applier, name_of).get(item.name, []):
+        is_leftover = applier.by and not owner.by
+        if is_leftover or (other.group, other.kind) != (item.group, item.kind):
+            continue
+        if same_namespace(other.namespace or owner.namespace, item.namespace or applier.namespace):
+            realms.append(owner.realm)
+    return realms
 
 
 def has_machines(item: Object) -> bool:

@@ -57,7 +57,11 @@ def references_of(item: Object) -> Iterator[Reference]:
 
 def referred(tree: Tree, applier: Applier, item: Object) -> list[Applied]:
     """Return the objects in the repository that `item` refers to."""
-    return [found for each in references_of(item) for found in tree.meant(applier, each.name, each.means)[:1]]
+    targets = []
+    for reference in references_of(item):
+        if candidates := tree.meant(applier, reference.name, reference.means):
+            targets.append(candidates[0])
+    return targets
 
 
 def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
@@ -65,21 +69,22 @@ def templates_of(cluster_class: Object) -> dict[tuple[str, str], Reference]:
 
     v1beta1 uses `ref` instead of `templateRef`.
     """
-    return {
-        which: reference
-        for which, path in _template_paths(cluster_class).items()
-        for field in ("ref", "templateRef")
-        for reference in _reference(cluster_class, *path, field)
-    }
+    templates = {}
+    for role, path in _template_paths(cluster_class).items():
+        for field in ("ref", "templateRef"):
+            for reference in _reference(cluster_class, *path, field):
+                templates[role] = reference
+    return templates
 
 
 def inline_templates_of(cluster_class: Object) -> dict[tuple[str, str], object]:
     """Return the machines' templates that a ClusterClass contains itself, as Cluster API 1.15 allows."""
-    return {
-        which: template.plain()
-        for which, path in _template_paths(cluster_class).items()
-        if which != ("", "infrastructure") and (template := cluster_class.root.at(*path, "template"))
-    }
+    templates = {}
+    for role, path in _template_paths(cluster_class).items():
+        template = cluster_class.root.at(*path, "template")
+        if template and role != ("", "infrastructure"):
+            templates[role] = template.plain()
+    return templates
 
 
 def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | int, ...]]:
@@ -91,8 +96,8 @@ def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | 
     }
     for number, pool in enumerate(cluster_class.root.items("spec", "workers", "machineDeployments")):
         inside = ("template",) if pool.at("template") else ()
-        for which in ("bootstrap", "infrastructure"):
-            paths[pool.text("class"), which] = ("spec", "workers", "machineDeployments", number, *inside, which)
+        for role in ("bootstrap", "infrastructure"):
+            paths[pool.text("class"), role] = ("spec", "workers", "machineDeployments", number, *inside, role)
     return paths
 
 
@@ -100,7 +105,9 @@ def secrets_of(item: Object) -> Iterator[str]:
     """Yield the names of the Secrets from which a kubeadm configuration takes files and passwords."""
     for spec in filter(None, (item.root.at("spec", "kubeadmConfigSpec"), item.root.at(*TEMPLATE))):
         for field, source in (("files", "contentFrom"), ("users", "passwdFrom")):
-            yield from filter(None, (each.text(source, "secret", "name") for each in spec.items(field)))
+            for entry in spec.items(field):
+                if name := entry.text(source, "secret", "name"):
+                    yield name
 
 
 def cluster_of(item: Object) -> str:
@@ -134,21 +141,23 @@ def references(tree: Tree) -> Iterator[Finding]:
     A kustomize build is skipped if it uses features that `verify` cannot evaluate. Such features, for example
     `replacements` or name references, may rewrite the referenced names.
     """
-    opaque = {by for by in tree.subjects for each in by.problems if (each.rule, each.level) == ("unread", Level.ERROR)}
-    for applier, item in tree.judged:
-        for reference in () if applier in opaque else references_of(item):
-            if not tree.meant(applier, reference.name, reference.means):
-                yield replace(_dangling(tree, reference), missing=reference.kind)
+    for applier in tree.subjects:
+        if any(problem.rule == "unread" and problem.level is Level.ERROR for problem in applier.problems):
+            continue
+        for item in applier.objects:
+            for reference in references_of(item):
+                if not tree.meant(applier, reference.name, reference.means):
+                    yield replace(_dangling(tree, reference), missing=reference.kind)
 
 
 def _dangling(tree: Tree, reference: Reference) -> Finding:
-    if aside := next((item for _, item in tree.applied if reference.means(item)), None):
-        where = f"{aside.root.place.path}:{aside.root.place.line}"
+    if unapplied := next((item for _, item in tree.applied if reference.means(item)), None):
+        where = f"{unapplied.root.place.path}:{unapplied.root.place.line}"
         text = f"refers to {reference}, which is in {where}, but nothing in this tree applies it"
         return warning("reference", reference.of, reference.place, text)
-    there = sorted({str(item) for _, item in tree.applied if reference.is_kind_of(item)})
-    if there or reference.group in (BOOTSTRAP, CONTROL_PLANE):
-        seen = f"the tree has {few(there, 4)}" if there else "the tree has none"
+    same_kind = sorted({str(item) for _, item in tree.applied if reference.is_kind_of(item)})
+    if same_kind or reference.group in (BOOTSTRAP, CONTROL_PLANE):
+        seen = f"the tree has {few(same_kind, 4)}" if same_kind else "the tree has none"
         return finding("reference", reference.of, reference.place, f"refers to {reference}, which must exist; {seen}")
     return not_checked(reference, f"no {reference.kind} is in this tree")
 

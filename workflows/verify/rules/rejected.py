@@ -14,21 +14,27 @@ from workflows.verify.tree import Tree
 
 def rejected(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in both(tree, before)}
-    for applier, item in (each for each in tree.judged if each[1].judged and not any(old_shapes(each[1]))):
-        yield from (reported(item, each) for each in objections(item, earlier.get((id(applier), id(item)))))
+    for applier, item in tree.judged:
+        if not item.judged or any(old_shapes(item)):  # `misspelt` reports a field of another API version
+            continue
+        for objection in objections(item, earlier.get((id(applier), id(item)))):
+            yield reported(item, objection)
 
 
 def endless(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Yield each new empty list in a Talos control plane. Its machines' TalosConfigs lose it, so none ever matches."""
     for (_, item), (_, old) in both(tree, before):
-        root = item.adapter.config_path if item.adapter and item.adapter.uses_talos else ()
-        for key, node in item.root.entries(*root).items() if root else ():
+        if not item.adapter or not item.adapter.uses_talos:
+            continue
+        root = item.adapter.config_path
+        for key, node in item.root.entries(*root).items():
             if node.value == [] and at(old.plain, *root, key) != []:
                 text = f"{key} is an empty list: the provider would replace every machine again and again; leave it out"
                 yield finding("talos-patch", item, node.place, text)
 
 
-def reported(item: Object, found: Objection) -> Finding:
-    if found.is_certain:
-        return finding(found.rule, item, item.place(*found.path), f"{found}: the API server rejects the object")
-    return warning(found.rule, item, item.place(*found.path), f"{found}: the API server may reject the object")
+def reported(item: Object, objection: Objection) -> Finding:
+    place = item.place(*objection.path)
+    if objection.is_certain:
+        return finding(objection.rule, item, place, f"{objection}: the API server rejects the object")
+    return warning(objection.rule, item, place, f"{objection}: the API server may reject the object")

@@ -7,7 +7,7 @@ from workflows.verify.appliers.argo_cds import SETTINGS
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, finding, warning
 from workflows.verify.kustomize.generators import EXEC, KSOPS, encrypted_files
-from workflows.verify.objects import Object, grouped
+from workflows.verify.objects import Object
 from workflows.verify.rules.plaintext import files_of, is_encrypted
 from workflows.verify.tree import OPTIONS, Tree
 
@@ -18,20 +18,36 @@ KSOPS_FROM = "kustomize decrypts nothing, it must be in `secretFrom` of a ksops 
 
 def build(tree: Tree) -> Iterator[Finding]:
     """Yield a finding for each encrypted Secret that would not reach the cluster decrypted."""
-    by_file = grouped((path, each) for each in tree.appliers for path in {item.path for item in each.objects})
-    used, subjects = {item.root.place for each in tree.appliers for item in each.generators}, set(tree.subjects)
-    named = {folder for each in tree.appliers if each.by for build in each.builds for folder in build.folders}
-    listed = {path for each in tree.appliers for item in each.generators for _, path in encrypted_files(item)}
+    yield from _outside_generators(tree)
+    named_folders = set()
+    for applier in tree.appliers:
+        if applier.by:
+            named_folders |= applier.kustomized
+    for applier in tree.subjects:
+        for generator in applier.generators:
+            yield from _generator(tree, applier, generator)
+        # A folder that Argo CD or Flux applies is judged by their settings, whatever else includes it.
+        yield from _generated(tree, applier, set() if applier.by else named_folders)
+
+
+def _outside_generators(tree: Tree) -> Iterator[Finding]:
+    """Check the encrypted Secrets that no ksops generator lists, and the generators that no kustomization lists."""
+    by_file: dict[str, list[Applier]] = {}
+    used_generators = set()
+    decrypted_files: set[str] = set()
+    for applier in tree.appliers:
+        for path in {item.path for item in applier.objects}:
+            by_file.setdefault(path, []).append(applier)
+        for generator in applier.generators:
+            used_generators.add(generator.root.place)
+            decrypted_files.update(path for _, path in encrypted_files(generator))
+    subjects = set(tree.subjects)
     for item in tree.written:
-        if item.kind == "Secret" and item.root.at("sops") and item.path not in listed:
+        if item.kind == "Secret" and item.root.at("sops") and item.path not in decrypted_files:
             yield from _not_decrypted(subjects, item, by_file.get(item.path, []))
-        if (item.kind, item.group) == KSOPS and item.root.place not in used:
+        if (item.kind, item.group) == KSOPS and item.root.place not in used_generators:
             text = "is in `generators` of no kustomization, must be: its Secrets are not made at all"
             yield finding("secret-build", item, item.root.place, text)
-    for each in tree.subjects:
-        for generator in each.generators:
-            yield from _generator(tree, each, generator)
-        yield from _generated(tree, each, set() if each.by else named)
 
 
 def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
@@ -41,9 +57,11 @@ def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Find
     """
     if applier.by_unseen_flux or (applier.by_flux is not None and _decrypts(applier.by_flux)):
         return
-    folders = sorted({folder for each in applier.builds for folder in each.folders} - skipped)
-    contents = filter(None, map(tree.sources.kustomization, folders))
-    for entry in (entry for content in contents for entry in content.items("secretGenerator")):
+    entries = []
+    for folder in sorted(applier.kustomized - skipped):
+        if kustomization := tree.sources.kustomization(folder):
+            entries += kustomization.items("secretGenerator")
+    for entry in entries:
         for at, file in files_of(entry):
             if (text := tree.sources.text(file)) and is_encrypted(text):
                 how = "its Kustomization must have decryption.provider: sops" if applier.by_flux else KSOPS_FROM
@@ -60,15 +78,15 @@ def _not_decrypted(judged: set[Applier], item: Object, appliers: list[Applier]) 
     """Yield errors for an encrypted Secret that is in no build, or that Argo CD or Flux would apply without decrypting
     it.
     """
-    named = [each for each in appliers if each.by]  # a folder that merely lists the file too applies nothing
-    subjects = [each for each in named or appliers if each in judged]
+    named = [applier for applier in appliers if applier.by]  # a folder that merely lists the file too applies nothing
+    subjects = [applier for applier in named or appliers if applier in judged]
     if not appliers and judged:
         text = "is encrypted and in no build, must be in `files` of a ksops generator (with Flux: in `resources`)"
         yield finding("secret-build", item, item.place("sops"), text)
-    elif any(each.by_flux is None and not each.by_unseen_flux for each in subjects):
+    elif any(applier.by_flux is None and not applier.by_unseen_flux for applier in subjects):
         text = "is applied still encrypted, must be in `files` of a ksops generator instead: Argo CD decrypts nothing"
         yield finding("secret-build", item, item.place("sops"), text)
-    for by in (each.by_flux for each in subjects):
+    for by in (applier.by_flux for applier in subjects):
         if by is not None and not _decrypts(by):
             text = f"applies {item} still encrypted, must have decryption.provider: sops"
             yield finding("secret-build", by, by.place("spec", "decryption"), text)

@@ -22,7 +22,7 @@ from workflows.verify.rules.exempt import run_values
 from workflows.verify.rules.pairs import cluster_of_control_plane
 from workflows.verify.rules.references import TEMPLATE, Reference, cluster_of, references_of, templates_of
 from workflows.verify.rules.talos import configurations
-from workflows.verify.tree import Tree
+from workflows.verify.tree import Tree, closest
 from workflows.yamls.located import Node
 
 SIDERO = "metal.sidero.dev"
@@ -32,28 +32,37 @@ TALOSCTL_SECONDS = 120
 
 def rules(tree: Tree) -> Iterator[Finding]:
     """Return the findings about each pool's next machine, and about the Talos patches that no pool uses."""
+    chosen = [rule for rule in RULES if rule not in STEPS]
+    results: list[Finding] = []
     with _means(tree) as means:
-        reader, chosen = _Reader(tree, means), [each for each in RULES if each not in STEPS]
-        pools = [(at, list(reader.successors(*at))) for at in tree.judged]
-        reader.find_servers_that_fit(each for _, successors in pools for each in successors)
-        found = [each for at, successors in pools for each in reader.findings(*at, successors, chosen)]
-        found += [each for at in tree.judged for each in reader.findings(*at, reader.unused(at[1]), chosen)]
-    return iter(dict.fromkeys(found))  # pools share templates
+        reader = _Reader(tree, means)
+        pools = [(applier, item, list(reader.successors(applier, item))) for applier, item in tree.judged]
+        # A finding about a Server depends on whether any other pool can use it.
+        for _, _, successors in pools:
+            reader.find_servers_that_fit(successors)
+        for applier, item, successors in pools:
+            results += reader.findings(applier, item, successors, chosen)
+        for applier, item in tree.judged:
+            results += reader.findings(applier, item, reader.unused(item), chosen)
+    return iter(dict.fromkeys(results))  # pools share templates
 
 
 def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Yield the version changes that Kubernetes or Cluster API does not support."""
-    now, then = _Reader(tree, Means()), _Reader(before, Means())
+    reader = _Reader(tree, Means())
+    old_reader = _Reader(before, Means())
     for pair in both(tree, before):
-        (applier, item), (had, old) = pair
+        (applier, item), (old_applier, old) = pair
         if item.is_a(MACHINE_DEPLOYMENT):
-            found = [replace(each, rolls=True) for each in now.successors(applier, item) if parallel.rolls(pair)]
+            changed = [
+                replace(machine, rolls=True) for machine in reader.successors(applier, item) if parallel.rolls(pair)
+            ]
         elif item.is_a(CLUSTER) and _chains_upgrades(topology.class_of(tree, applier, item)):
-            found = []
+            changed = []
         else:
-            pairs = zip(now.successors(applier, item), then.successors(had, old), strict=False)
-            found = [replace(new, before=was) for new, was in pairs if new.is_control_plane][:1]
-        yield from now.findings(applier, item, found, OF_A_CHANGE)
+            pairs = zip(reader.successors(applier, item), old_reader.successors(old_applier, old), strict=False)
+            changed = [replace(new, before=earlier) for new, earlier in pairs if new.is_control_plane][:1]
+        yield from reader.findings(applier, item, changed, OF_A_CHANGE)
 
 
 def _chains_upgrades(of_class: Object | None) -> bool:
@@ -63,10 +72,10 @@ def _chains_upgrades(of_class: Object | None) -> bool:
 @contextmanager
 def _means(tree: Tree) -> Iterator[Means]:
     def documents(text: Node) -> list[Node]:
-        found, broken = tree.sources.try_inline(text)
+        parsed, broken = tree.sources.try_inline(text)
         if broken:
             raise NotYaml(broken.text, broken.place)
-        return found
+        return parsed
 
     with ExitStack() as stack:
         program = None
@@ -97,43 +106,55 @@ class _Reader:
     """The Servers whose patches work for some pool that may be given them."""
 
     def find_servers_that_fit(self, successors: Iterable[Successor]) -> None:
-        for each in (each for each in successors if each.servers):
-            broken = {id(found.of) for _, found in judge(each, talos.RULES) if found.level is findings.Level.ERROR}
-            self._fit |= {id(self._owners[id(part)][1]) for part in each.servers or () if id(part) not in broken}
+        for successor in successors:
+            if not successor.servers:
+                continue
+            problems = judge(successor, talos.RULES)
+            broken = {id(problem.of) for _, problem in problems if problem.level is findings.Level.ERROR}
+            self._fit |= {id(self._owner(server)) for server in successor.servers if id(server) not in broken}
+
+    def _owner(self, part: Part) -> Object:
+        return self._owners[id(part)][1]
 
     def findings(
         self, applier: Applier, item: Object, successors: Iterable[Successor], chosen: Iterable[findings.Rule]
     ) -> Iterator[Finding]:
-        for rule, found in (pair for each in successors for pair in judge(each, chosen)):
-            waivers = self._waivers(applier, item) if found.level is findings.Level.ERROR else []
-            level, text = findings.offline(rule, found, waivers)
-            may_be_spared = not found.of.certain and id(self._owners[id(found.of)][1]) in self._fit
-            if level is findings.Level.ERROR and may_be_spared:
-                level, text = findings.Level.WARNING, f"if {item.kind} {item.name} is given it: {found.text}"
-            if level is not findings.Level.NOT_CHECKED:
-                report, owner = finding if level is findings.Level.ERROR else warning, self._owners[id(found.of)][1]
-                yield report(rule.in_verify or rule.precondition, owner, found.at.place, text)
-            elif applier.reached:
-                self.tree.not_checked.append(found)
+        for successor in successors:
+            for rule, problem in judge(successor, chosen):
+                waivers = self._waivers(applier, item) if problem.level is findings.Level.ERROR else []
+                level, text = findings.offline(rule, problem, waivers)
+                # A Server that suits another pool may never be given to this one.
+                may_be_spared = not problem.of.certain and id(self._owner(problem.of)) in self._fit
+                if level is findings.Level.ERROR and may_be_spared:
+                    level = findings.Level.WARNING
+                    text = f"if {item.kind} {item.name} is given it: {problem.text}"
+                if level is not findings.Level.NOT_CHECKED:
+                    report = finding if level is findings.Level.ERROR else warning
+                    yield report(rule.in_verify or rule.precondition, self._owner(problem.of), problem.at.place, text)
+                elif applier.reached:
+                    self.tree.not_checked.append(problem)
 
     def successors(self, applier: Applier, item: Object) -> Iterator[Successor]:
         """Yield the next machine of each pool that the object defines."""
         if item.is_a(CLUSTER):
             yield from self._of_topology(applier, item)
         elif item.is_a(MACHINE_DEPLOYMENT):
-            found = self._successor(applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False)
+            machine = self._successor(
+                applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False
+            )
             skipped = skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
             above = None if item.is_empty else self._above(applier, item)
-            yield replace(found, skipped_checks=skipped, control_plane=above)
+            yield replace(machine, skipped_checks=skipped, control_plane=above)
         elif item.is_control_plane:
             path = item.adapter.version_path if item.adapter else ("spec", "version")
-            found = self._successor(applier, item, path, references_of(item), is_control_plane=True)
+            machine = self._successor(applier, item, path, references_of(item), is_control_plane=True)
             if item.adapter is None:
-                yield found
+                yield machine
                 return
             for spec in configurations(item) or [_at(item, *item.adapter.config_path)]:
-                bootstrap, kind = self._part(item, spec), item.adapter.bootstrap.name
-                yield replace(found, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
+                bootstrap = self._part(item, spec)
+                kind = item.adapter.bootstrap.name
+                yield replace(machine, bootstrap=bootstrap, bootstrap_kind=kind, provider=item.adapter.provider)
 
     def unused(self, item: Object) -> Iterator[Successor]:
         """Yield a machine without a version for a template, ServerClass or Server that no pool was seen to use."""
@@ -144,8 +165,8 @@ class _Reader:
             yield Successor(part, item.group != BOOTSTRAP, none, "TalosConfig", part, means=self.means)
         if item.group == SIDERO and item.kind in ("ServerClass", "Server"):
             part = self._part(item, _at(item, "spec"))
-            found = Successor(part, False, none, "TalosConfig", means=self.means)
-            yield replace(found, servers=(part,)) if item.kind == "Server" else replace(found, server_class=part)
+            machine = Successor(part, False, none, "TalosConfig", means=self.means)
+            yield replace(machine, servers=(part,)) if item.kind == "Server" else replace(machine, server_class=part)
 
     def _of_topology(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
         if cluster.root.at(*topology.TOPOLOGY) is None:
@@ -154,12 +175,12 @@ class _Reader:
         templates = templates_of(of_class) if of_class else {}
         certain = not any(topology.unseen(self.tree, applier, cluster))
         roles = [("", "controlPlane", "machineInfrastructure")]
-        roles += [(each.text("class"), "bootstrap", "infrastructure") for each in topology.pools_of(cluster)]
-        for name, *which in dict.fromkeys(roles):
-            named = [templates[name, each] for each in which if (name, each) in templates]
+        roles += [(pool.text("class"), "bootstrap", "infrastructure") for pool in topology.pools_of(cluster)]
+        for name, *pool_roles in dict.fromkeys(roles):
+            named = [templates[name, role] for role in pool_roles if (name, role) in templates]
             version = (*topology.TOPOLOGY, "version")
-            found = self._successor(applier, cluster, version, named, is_control_plane=not name, certain=certain)
-            yield found if certain else replace(found, infrastructure=None)
+            machine = self._successor(applier, cluster, version, named, is_control_plane=not name, certain=certain)
+            yield machine if certain else replace(machine, infrastructure=None)
 
     def _successor(  # noqa: PLR0913
         self,
@@ -171,42 +192,54 @@ class _Reader:
         is_control_plane: bool,
         certain: bool = True,
     ) -> Successor:
-        own = self._part(item, _at(item, "spec"))
-        found = Successor(own, is_control_plane, _at(item, *version), means=self.means)
-        for reference in (each for each in references if each.kind != CLUSTER.name):
+        pool = self._part(item, _at(item, "spec"))
+        machine = Successor(pool, is_control_plane, _at(item, *version), means=self.means)
+        for reference in references:
+            if reference.kind == CLUSTER.name:
+                continue
             template = topology.there(self.tree, applier, reference)
             if reference.kind.endswith("MachineTemplate"):
                 part = self._part(template, _at(template, *TEMPLATE), certain=certain) if template else None
-                found = replace(found, infrastructure_kind=reference.kind, infrastructure=part)
+                machine = replace(machine, infrastructure_kind=reference.kind, infrastructure=part)
             else:
                 kind, spec = _bootstrap(template) or (reference.kind.removesuffix("Template"), None)
                 part = self._part(template, spec, certain=certain) if template and spec else None
-                found = replace(found, bootstrap_kind=kind, bootstrap=part)
+                machine = replace(machine, bootstrap_kind=kind, bootstrap=part)
         cluster = self._cluster(applier, item)
-        server_class, servers = self._server_class(applier, found.infrastructure), []
-        if found.infrastructure and found.infrastructure_kind == "MetalMachineTemplate":
-            servers = list(talos_inputs.servers(self.tree, applier, found.infrastructure, server_class))
-        booted = talos_inputs.environments(self.tree, applier) if server_class or servers else []
         return replace(
-            found,
-            server_class=server_class,
-            servers=tuple(self._part(each, _at(each, "spec"), certain=sure) for each, sure in servers) or None,
-            environments={each.name: self._part(each, _at(each, "spec")) for each in booted},
+            self._with_servers(applier, machine),
             provider_talos=talos_inputs.provider_talos(self.tree, applier),
             kubeadm_provider=kubeadm_inputs.provider(self.tree, applier) if is_control_plane else "",
             network=_at(cluster, "spec", "clusterNetwork") if cluster else None,
         )
 
+    def _with_servers(self, applier: Applier, machine: Successor) -> Successor:
+        """Add Sidero's ServerClass, the Servers that the machine may be given, and the Environments that they boot."""
+        server_class = self._server_class(applier, machine.infrastructure)
+        servers = []
+        if machine.infrastructure and machine.infrastructure_kind == "MetalMachineTemplate":
+            for server, certain in talos_inputs.servers(self.tree, applier, machine.infrastructure, server_class):
+                servers.append(self._part(server, _at(server, "spec"), certain=certain))
+        environments = {}
+        if server_class or servers:
+            for environment in talos_inputs.environments(self.tree, applier):
+                environments[environment.name] = self._part(environment, _at(environment, "spec"))
+        return replace(machine, server_class=server_class, servers=tuple(servers) or None, environments=environments)
+
     def _server_class(self, applier: Applier, template: Part | None) -> Part | None:
         name = template.spec.text("serverClassRef", "name") if template and not template.spec.at("serverRef") else ""
-        found = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
-        return self._part(found[0][1], _at(found[0][1], "spec")) if found else None
+        candidates = self.tree.meant(applier, name, lambda item: (item.group, item.kind) == (SIDERO, "ServerClass"))
+        if not candidates:
+            return None
+        _, server_class = candidates[0]
+        return self._part(server_class, _at(server_class, "spec"))
 
     def _cluster(self, applier: Applier, item: Object) -> Object | None:
         def means(other: Object) -> bool:
             return other.is_a(CLUSTER) and same_namespace(other.namespace, item.namespace)
 
-        return next((each for _, each in self.tree.meant(applier, self._cluster_name(applier, item), means)), None)
+        candidates = self.tree.meant(applier, self._cluster_name(applier, item), means)
+        return next((cluster for _, cluster in candidates), None)
 
     def _cluster_name(self, applier: Applier, item: Object) -> str:
         return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(self.tree, applier, item)
@@ -215,15 +248,16 @@ class _Reader:
         """Return the control plane of a MachineDeployment's cluster, unless several objects may be meant."""
         cluster = self._cluster(applier, workers)
         named = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
-        found = self.tree.meant(applier, named, lambda item: item.adapter is not None) if named else []
-        found = found or self.tree.around(applier, _labelled).get(cluster_of(workers) or "\0", [])
-        found = [(by, item) for by, item in found if same_namespace(item.namespace, workers.namespace)]
-        found = [each for each in found if each[0] is applier] or [
-            each for each in found if each[0].realm == applier.realm
-        ]
-        if len(found) != 1 or (adapter := (item := found[0][1]).adapter) is None:
+        candidates = self.tree.meant(applier, named, lambda item: item.adapter is not None) if named else []
+        candidates = candidates or self.tree.around(applier, _labelled).get(cluster_of(workers) or "\0", [])
+        candidates = [(by, item) for by, item in candidates if same_namespace(item.namespace, workers.namespace)]
+        candidates = closest(applier, candidates)
+        if len(candidates) != 1:
             return None
-        return Successor(Part(item.kind, item.name, _at(item, "spec")), True, _at(item, *adapter.version_path))
+        _, item = candidates[0]
+        if item.adapter is None:
+            return None
+        return Successor(Part(item.kind, item.name, _at(item, "spec")), True, _at(item, *item.adapter.version_path))
 
     def _waivers(self, applier: Applier, item: Object) -> list[str]:
         namespace = item.namespace or applier.namespace

@@ -10,11 +10,11 @@ from workflows.yamls.located import Node
 def configurations(item: Object) -> list[Node]:
     """Return the TalosConfig specs in an object."""
     if item.is_a(TALOS_CONFIG_TEMPLATE):
-        found = [item.root.at("spec", "template", "spec")]
+        specs = [item.root.at("spec", "template", "spec")]
     elif item.is_a(TALOS_CONTROL_PLANE):
-        found = [item.root.at("spec", "controlPlaneConfig", which) for which in ("controlplane", "init")]
+        specs = [item.root.at("spec", "controlPlaneConfig", role) for role in ("controlplane", "init")]
     elif item.is_a(TALOS.template):
-        found = [item.root.at(*TEMPLATE, "controlPlaneConfig", "controlplane")]
+        specs = [item.root.at(*TEMPLATE, "controlPlaneConfig", "controlplane")]
     else:
         return []
-    return [each for each in found if each is not None]
+    return [spec for spec in specs if spec is not None]

@@ -18,10 +18,15 @@ def servers(tree: Tree, applier: Applier, template: Part, of_class: Part | None)
     has_more = of_class and (of_class.spec.at("selector", "matchExpressions") or of_class.spec.entries("qualifiers"))
     for server in of_kind(tree, applier, SIDERO, "Server"):
         if pinned:
-            yield from [(server, True)] if server.name == pinned else ()
-        elif all(server.label(key) in ("", value.text()) for key, value in wanted.items()):
-            is_out = server.root.text("spec", "cordoned") == "True" or server.root.text("spec", "accepted") == "False"
-            yield from () if is_out else [(server, bool(wanted) and all(map(server.label, wanted)) and not has_more)]
+            if server.name == pinned:
+                yield server, True
+        elif _is_allocatable(server) and all(server.label(key) in ("", value.text()) for key, value in wanted.items()):
+            has_all_labels = bool(wanted) and all(map(server.label, wanted))
+            yield server, has_all_labels and not has_more
+
+
+def _is_allocatable(server: Object) -> bool:
+    return server.root.text("spec", "cordoned") != "True" and server.root.text("spec", "accepted") != "False"
 
 
 def environments(tree: Tree, applier: Applier) -> list[Object]:
@@ -30,15 +35,19 @@ def environments(tree: Tree, applier: Applier) -> list[Object]:
 
 def provider_talos(tree: Tree, applier: Applier) -> Minor | None:
     """Return the Talos version that the bootstrap provider is built on, if the repository has its Deployment."""
-    found = of_kind(tree, applier, "apps", "Deployment")
-    containers = (each for item in found for each in item.root.items("spec", "template", "spec", "containers"))
-    versions = {built_on(each.text("image")) for each in containers if PROVIDER_IMAGE in each.text("image")}
+    versions = {built_on(image) for image in deployed_images(tree, applier) if PROVIDER_IMAGE in image}
     return versions.pop() if len(versions) == 1 else None
 
 
+def deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
+    for deployment in of_kind(tree, applier, "apps", "Deployment"):
+        for container in deployment.root.items("spec", "template", "spec", "containers"):
+            yield container.text("image")
+
+
 def of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:
-    found = [each for each in tree.around(applier, _kind).get(kind, []) if each[1].group == group]
-    return [item for by, item in found if by.realm == applier.realm]
+    candidates = tree.around(applier, _kind).get(kind, [])
+    return [item for owner, item in candidates if item.group == group and owner.realm == applier.realm]
 
 
 def _kind(item: Object) -> str:

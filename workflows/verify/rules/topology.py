@@ -43,22 +43,11 @@ def class_of(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
 def pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
     """Return the ClusterClass's MachineDeployment class for a pool, or None."""
     classes = cluster_class.root.items("spec", *POOLS) if cluster_class else []
-    return next((each for each in classes if each.text("class") == pool.text("class")), None)
+    return next((entry for entry in classes if entry.text("class") == pool.text("class")), None)
 
 
 def there(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
     return next((item for _, item in tree.meant(applier, reference.name, reference.means)), None)
-
-
-def made_from(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
-    """Yield the control-plane and bootstrap templates that the Cluster's ClusterClass gives it, if they are in the
-    repository.
-    """
-    found = class_of(tree, applier, cluster)
-    used = {("", "controlPlane"), *((pool.text("class"), "bootstrap") for pool in pools_of(cluster))}
-    for which, reference in templates_of(found).items() if found else ():
-        if which in used and (item := there(tree, applier, reference)):
-            yield item
 
 
 def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
@@ -66,22 +55,24 @@ def unseen(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
 
     ClusterClass patches are one such reason. They are not evaluated, since a runtime extension may supply them.
     """
-    found = class_of(tree, applier, cluster)
-    if found is None:
+    cluster_class = class_of(tree, applier, cluster)
+    if cluster_class is None:
         yield "that is not in this tree"
         return
-    for name in dict.fromkeys(pool.text("class") for pool in pools_of(cluster) if pool_class(found, pool) is None):
-        yield f"{found} has no class {name} of MachineDeployments"
-    if inline_templates_of(found):
-        yield f"the inline templates of {found} are not read"
-    if patches := [patch.text("name") for patch in found.root.items("spec", "patches") if _touches_machines(patch)]:
-        yield f"patches of {found} may change templates and strategies ({few(patches)})"
+    missing = [pool.text("class") for pool in pools_of(cluster) if pool_class(cluster_class, pool) is None]
+    for name in dict.fromkeys(missing):
+        yield f"{cluster_class} has no class {name} of MachineDeployments"
+    if inline_templates_of(cluster_class):
+        yield f"the inline templates of {cluster_class} are not read"
+    patches = [patch.text("name") for patch in cluster_class.root.items("spec", "patches") if _touches_machines(patch)]
+    if patches:
+        yield f"patches of {cluster_class} may change templates and strategies ({few(patches)})"
 
 
 def _touches_machines(patch: Node) -> bool:
     """Return whether a ClusterClass patch may affect machines. An external patch always may."""
-    matches = [each.entries("selector", "matchResources") for each in patch.items("definitions")]
-    return not matches or any(not each.keys() <= NO_MACHINES for each in matches)
+    matches = [definition.entries("selector", "matchResources") for definition in patch.items("definitions")]
+    return not matches or any(targets.keys() - NO_MACHINES for targets in matches)
 
 
 def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
@@ -91,30 +82,32 @@ def deployments(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Objec
     """
     cluster_class = class_of(tree, applier, cluster)
     for pool in pools_of(cluster):
-        known = pool_class(cluster_class, pool)
-        found = _strategy(pool, cluster.version)
-        if found is None and pool.entries("rollout"):
-            found = Node(None, pool.value["rollout"].place)
-        if found is None and cluster_class and known:
-            found = _strategy(known, cluster_class.version) or Node(None, pool.place)
-        if found is not None:  # else the class is missing, which the `unread` rule reports
-            yield deployment(cluster, pool, found)
+        of_class = pool_class(cluster_class, pool)
+        strategy = _strategy(pool, cluster.version)
+        if strategy is None and pool.entries("rollout"):
+            strategy = Node(None, pool.value["rollout"].place)
+        if strategy is None and cluster_class and of_class:
+            strategy = _strategy(of_class, cluster_class.version) or Node(None, pool.place)
+        if strategy is not None:  # else the class is missing, which the `unread` rule reports
+            yield deployment(cluster, pool, strategy)
 
 
 def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Object]:
     """Yield the control plane of a Cluster's topology, with the Cluster's replicas and the template's strategy."""
     replicas = cluster.root.at(*TOPOLOGY, "controlPlane", "replicas")
-    found = class_of(tree, applier, cluster)
-    reference = templates_of(found).get(("", "controlPlane")) if found else None
+    cluster_class = class_of(tree, applier, cluster)
+    reference = templates_of(cluster_class).get(("", "controlPlane")) if cluster_class else None
     kind = CONTROL_PLANE_TEMPLATES.get(reference.kind) if reference else None
     if not replicas or not reference or not kind:
         return
-    made_from = there(tree, applier, reference)
-    adapter = (made_from and registry.of_version(kind, made_from.version)) or registry.of_kind(kind)[0]
-    strategy = made_from.root.at("spec", "template", *adapter.strategy_path) if made_from else None
-    if strategy is None:  # the provider's default, unless the template is missing or a patch may set it
-        known = made_from and found and not found.root.items("spec", "patches")
-        strategy = Node(None, made_from.place("spec")) if made_from and known else written(NO_SURGE, replicas.place)
+    template = there(tree, applier, reference)
+    adapter = (template and registry.of_version(kind, template.version)) or registry.of_kind(kind)[0]
+    strategy = template.root.at("spec", "template", *adapter.strategy_path) if template else None
+    if strategy is None:
+        if template and cluster_class and not cluster_class.root.items("spec", "patches"):
+            strategy = Node(None, template.place("spec"))  # the provider's default
+        else:  # the template is missing, or a patch may set it
+            strategy = written(NO_SURGE, replicas.place)
     content = _nested(adapter.replicas_path[1:], replicas).value | _nested(adapter.strategy_path[1:], strategy).value
     version = f"{adapter.kind.group}/{adapter.version}"
     yield _made(cluster, adapter.kind, "control-plane", version, Node(content, replicas.place))
@@ -131,24 +124,34 @@ def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
 
     The control plane gets one only if the ClusterClass sets `machineInfrastructure`.
     """
-    found = class_of(tree, applier, cluster)
+    cluster_class = class_of(tree, applier, cluster)
     parts: list[tuple[str, Node | None, Node | None]] = [
-        (pool.text("name"), pool, pool_class(found, pool)) for pool in pools_of(cluster)
+        (pool.text("name"), pool, pool_class(cluster_class, pool)) for pool in pools_of(cluster)
     ]
-    of_class = found.root.at("spec", "controlPlane") if found else None
+    of_class = cluster_class.root.at("spec", "controlPlane") if cluster_class else None
     if of_class is None or of_class.at("machineInfrastructure"):
         parts.append(("control-plane", cluster.root.at(*TOPOLOGY, "controlPlane"), of_class))
-    for name, own, inherited in parts:
-        in_cluster, in_class = _health_check(own), _health_check(inherited)
-        content = {key: node for key, node in in_cluster.entries().items() if key not in ON} if in_cluster else {}
-        by, check = (cluster, in_cluster) if content else (found, in_class)
-        if by and check and not (in_cluster and "False" in map(in_cluster.text, ON)):
+    for name, pool, inherited in parts:
+        override = _health_check(pool)
+        if override and any(override.text(key) == "False" for key in ON):
+            continue
+        content = {key: node for key, node in override.entries().items() if key not in ON} if override else {}
+        if content:  # any setting in the Cluster replaces the whole check of the class
+            by: Object | None = cluster
+            check = override
+        else:
+            by = cluster_class
+            check = _health_check(inherited)
+        if by and check:
             version = by.root.text("apiVersion")
             yield _made(cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place))
 
 
 def _health_check(part: Node | None) -> Node | None:
-    return next((found for key in HEALTH if part and (found := part.at(key))), None)
+    for key in HEALTH:
+        if part and (check := part.at(key)):
+            return check
+    return None
 
 
 def _strategy(pool: Node, version: str) -> Node | None:

@@ -33,20 +33,23 @@ def misnamed(tree: Tree) -> Iterator[Finding]:
     entries = {Named(entry.namespace, entry.name): entry.node for entry in entries_in(tree.documents)}
     if not entries:
         return
-    there = dict(sorted(_clusters(tree)))  # an applied one sorts last
-    uncovered = [each for each, applied in there.items() if applied and not any(map(each.may_be, entries))]
-    for wanted, entry in entries.items() if uncovered else ():
-        if any(map(wanted.may_be, there)):
+    clusters = dict(sorted(_clusters(tree)))  # an applied one sorts last
+    uncovered = [cluster for cluster, applied in clusters.items() if applied and not any(map(cluster.may_be, entries))]
+    if not uncovered:
+        return
+    for wanted, entry in entries.items():
+        if any(map(wanted.may_be, clusters)):
             continue
-        key = "namespace" if any(each.name == wanted.name for each in uncovered) else "name"
+        key = "namespace" if any(cluster.name == wanted.name for cluster in uncovered) else "name"
         place = entry.nearest(key)[0].place
         text = (
             f"is not in this tree, and no entry names {few(list(map(str, uncovered)))}, which therefore has no gate; "
             f"correct the {key}, or add an entry"
         )
-        has_variable = any(mark in str(each) for each in uncovered for mark in (PLACEHOLDER, "{{"))
+        has_variable = any(PLACEHOLDER in name or "{{" in name for name in map(str, uncovered))
         is_unsure = has_variable or _may_hide(tree, wanted.name)
-        text += ", unless it comes from a source that is not read" if is_unsure else ""
+        if is_unsure:
+            text += ", unless it comes from a source that is not read"
         export = f"{edit(place)} && {export_of(place.path)}"
         yield (warning if is_unsure else finding)("cluster-name", f"Cluster {wanted}", place, text, next=export)
 
@@ -71,15 +74,16 @@ def _may_hide(tree: Tree, name: str) -> bool:
     others = (item for _, item in tree.applied if (item.group, item.kind) in OTHERS)
     return (
         (isinstance(files, Without) and bool(files.left_out))
-        or any(not each.is_chart for each in tree.elsewhere)
+        or any(not source.is_chart for source in tree.elsewhere)
         or any(name in (tree.sources.text(path) or name) for path in tree.sources.problems)
         or any(item.kind == "GitRepo" or name in repr((item.name, inputs_of(tree, item))) for item in others)
-        or any(_may_make(tree, each, name) for each in tree.appliers)
+        or any(_may_make(tree, applier, name) for applier in tree.appliers)
     )
 
 
 def _may_make(tree: Tree, applier: Applier, name: str) -> bool:
-    if any(each.level is Level.ERROR for each in applier.problems) or any(build.remote for build in applier.builds):
+    has_error = any(problem.level is Level.ERROR for problem in applier.problems)
+    if has_error or any(build.remote for build in applier.builds):
         return True
     if not is_incomplete(applier):
         return False

@@ -34,16 +34,18 @@ def waves(tree: Tree) -> Iterator[Finding]:
 
 
 def _in_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
-    if first[0].by_flux and then[0].by_flux:
+    (of_first, earlier), (of_then, later) = first, then
+    if of_first.by_flux and of_then.by_flux:
         yield from _flux_order(tree, first, then)
-    elif first[0] is not then[0]:
+    elif of_first is not of_then:
         yield _apart(first, then)
     else:
-        yield from _wave_order(first[1], then[1])
+        yield from _wave_order(earlier, later)
 
 
 def _wave_order(first: Object, then: Object) -> Iterator[Finding]:
-    early, late = wave(first), wave(then)
+    early = wave(first)
+    late = wave(then)
     if early is None or late is None or early < late:  # these kinds are unordered within one wave
         return
     if first.annotation(SYNC_WAVE) is None:
@@ -57,12 +59,12 @@ def _wave_order(first: Object, then: Object) -> Iterator[Finding]:
 
 
 def _apart(first: Applied, then: Applied) -> Finding:
+    (of_first, earlier), (of_then, later) = first, then
     text = (
-        f"is applied by {_label(then[0])}, and {first[1]} by {_label(first[0])}, should be the same: sync waves order "
-        f"nothing between two, and {_why(then[1])}"
+        f"is applied by {_label(of_then)}, and {earlier} by {_label(of_first)}, should be the same: sync waves order "
+        f"nothing between two, and {_why(later)}"
     )
-    place = then[1].place("metadata", "annotations", SYNC_WAVE)
-    return warning("waves", then[1], place, text)
+    return warning("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
 
 
 def _label(applier: Applier) -> str:
