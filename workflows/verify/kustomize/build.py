@@ -57,9 +57,9 @@ class Build:
 
         Duplicates are skipped, because a base may be included several times.
         """
-        self.generators += [each for each in other.generators if id(each) not in self._added]
-        self.moves += [each for each in other.moves if id(each) not in self._added]
-        self.problems += [each for each in other.problems if id(each) not in self._added]
+        self.generators += [generator for generator in other.generators if id(generator) not in self._added]
+        self.moves += [move for move in other.moves if id(move) not in self._added]
+        self.problems += [problem for problem in other.problems if id(problem) not in self._added]
         self._added.update(map(id, (*other.generators, *other.moves, *other.problems)))
         self.folders |= other.folders
         self.files |= other.files
@@ -67,8 +67,9 @@ class Build:
         self.remote |= other.remote
 
     def stop(self, place: Place, text: str) -> None:
-        own = place.path in self.files and not self.prints
-        command = f"kustomize build {shell.path(self.folder)}" if own else ""  # default: open the file in an editor
+        command = ""  # the default opens the file in an editor
+        if place.path in self.files and not self.prints:
+            command = f"kustomize build {shell.path(self.folder)}"
         self.problems.append(finding("build", place.path, place, text, next=command))
 
     def misfit(self, place: Place, error: NoFit, text: str = "") -> None:

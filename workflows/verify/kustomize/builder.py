@@ -75,20 +75,20 @@ class Builder:
 
         Return the result as a new Build.
         """
-        made = replace(build, objects=list(build.objects), problems=list(build.problems))
-        self._transform(build.folder, content, made)
-        return made
+        copy = replace(build, objects=list(build.objects), problems=list(build.problems))
+        self._transform(build.folder, content, copy)
+        return copy
 
     def _accumulate(self, folder: str, content: Node, build: Build) -> None:
-        there = {transforms.identity(item): item for item in build.objects}
-        inherited = len(there)
+        by_identity = {transforms.identity(item): item for item in build.objects}
+        inherited = len(by_identity)
         for entry in (*content.items("resources"), *content.items("bases")):
-            if twice := generators.appended(there, self._resource(folder, entry, build)):
-                build.stop(entry.place, f"{entry.value}: {twice[0][1]}")
-        build.objects += list(there.values())[inherited:]
-        for key, made in generators.KINDS.items():
+            if duplicates := generators.appended(by_identity, self._resource(folder, entry, build)):
+                build.stop(entry.place, f"{entry.value}: {duplicates[0][1]}")
+        build.objects += list(by_identity.values())[inherited:]
+        for key, kind in generators.KINDS.items():
             for entry in content.items(key):
-                self._generate(folder, made, entry, content.at("generatorOptions"), build)
+                self._generate(folder, kind, entry, content.at("generatorOptions"), build)
         for entry in content.items("generators"):
             self._generator(folder, entry, build)
         for entry in content.items("components"):
@@ -98,16 +98,15 @@ class Builder:
         self._transform(folder, content, build)
 
     def _content(self, folder: str, build: Build, kind: str) -> Node | None:
-        found = self.sources.kustomizations(folder)
+        by_path = self.sources.kustomizations(folder)
         build.folders.add(folder)
-        build.files |= found.keys()
-        if len(found) > 1:
-            build.stop(
-                next(iter(found.values())).place, f"is beside {', '.join(list(found)[1:])}, must be the only one"
-            )
-        if not found:
+        build.files |= by_path.keys()
+        if not by_path:
             return None
-        content = next(iter(found.values()))
+        first, *others = by_path
+        content = by_path[first]
+        if others:
+            build.stop(content.place, f"is beside {', '.join(others)}, must be the only one")
         for place, text in kustomization_form.problems(content):
             build.stop(place, text)
         seen = content.text("kind") or "Kustomization"
@@ -126,8 +125,9 @@ class Builder:
     def _base(self, path: str, entry: Node, build: Build) -> list[Object]:
         if not self._folder(path, entry, build):
             return []
-        build.add(part := self.own(path))
-        return part.objects
+        base = self.own(path)
+        build.add(base)
+        return base.objects
 
     def _component(self, folder: str, entry: Node, build: Build) -> None:
         path = self._reader.path(folder, entry, build)
@@ -142,7 +142,7 @@ class Builder:
         if not self.sources.kustomizations(path):
             build.stop(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
             return False
-        if any(contains(path, each) for each in self._open):
+        if any(contains(path, including) for including in self._open):
             build.stop(entry.place, f"{entry.value} is a kustomization that contains itself")
             return False
         if str(entry.value).startswith("/"):
@@ -153,13 +153,14 @@ class Builder:
     def _generate(self, folder: str, kind: str, entry: Node, options: Node | None, build: Build) -> None:
         if not entry.text("name"):
             build.stop(entry.place, f"a {kind} to generate has no name")
-        for each, _, file in generators.sources(entry):
-            self._reader.there(folder, file, each, build)
-        for literal in (each for each in entry.items("literals") if "=" not in str(each.value)):
-            build.stop(literal.place, "a literal has no `=`")
+        for source, _, file in generators.sources(entry):
+            self._reader.there(folder, file, source, build)
+        for literal in entry.items("literals"):
+            if "=" not in str(literal.value):
+                build.stop(literal.place, "a literal has no `=`")
         try:
-            made = generators.generated(kind, entry, options, partial(self._reader.text, folder))
-            build.objects = generators.taken_in(build.objects, made, entry.text("behavior"))
+            item = generators.generated(kind, entry, options, partial(self._reader.text, folder))
+            build.objects = generators.taken_in(build.objects, item, entry.text("behavior"))
         except NoFit as error:
             build.misfit(entry.place, error)
 
@@ -168,17 +169,22 @@ class Builder:
         if path is None:
             return
         documents = self.sources.inline(entry) if entry.block else self.sources.documents(path)
-        build.files.update(() if documents is None else (path,))
-        written = (each for document in documents or () for each in objects_in(document))
-        for found in self._base(path, entry, build) if documents is None else written:
-            if (found.kind, found.group) == generators.KSOPS:
-                build.generators.append(found)
-                build.files.update(path for _, path in generators.encrypted_files(found))
+        if documents is None:  # a folder, whose build yields the generators
+            configs = self._base(path, entry, build)
+        else:
+            build.files.add(path)
+            configs = []
+            for document in documents:
+                configs += objects_in(document)
+        for config in configs:
+            if (config.kind, config.group) == generators.KSOPS:
+                build.generators.append(config)
+                build.files.update(path for _, path in generators.encrypted_files(config))
             else:
-                build.unread(entry.place, f"generator {found}: what it makes is not verified", Level.WARNING)
+                build.unread(entry.place, f"generator {config}: what it makes is not verified", Level.WARNING)
 
     def _files(self, folder: str, content: Node, build: Build) -> None:
-        for entry in (entry for key in ("configurations", "crds") for entry in content.items(key)):
+        for entry in (*content.items("configurations"), *content.items("crds")):
             self._reader.there(folder, str(entry.value), entry, build)
         if path := content.at("openapi", "path"):
             self._reader.there(folder, str(path.value), path, build)
@@ -188,21 +194,27 @@ class Builder:
             self._patch(folder, entry, build, texts=True)
         for entry in content.items("patches"):
             self._patch(folder, entry, build)
-        if (namespace := content.at("namespace")) and namespace.value:
-            self._try(build, namespace, lambda items: self._moved(build, items, namespace))
-        prefix, suffix = content.text("namePrefix"), content.text("nameSuffix")
-        if prefix or suffix:
-            build.objects = [transforms.renamed(each, prefix, suffix) for each in build.objects]
-        build.objects = [transforms.labelled(each, content) for each in build.objects]
-        annotations = content.entries("commonAnnotations")
-        build.objects = [transforms.with_pairs(each, "annotations", annotations) for each in build.objects]
+        self._set_metadata(content, build)
         for entry in content.items("patchesJson6902"):
             if not entry.text("target", "name"):
                 build.stop(entry.place, "patchesJson6902 has a target without a name, must have one")
             self._patch(folder, entry, build)
-        configured = "replicas" in limits.configured(self.sources, folder, content, build)
-        for replica in () if configured else content.items("replicas"):
+        if "replicas" in limits.configured(self.sources, folder, content, build):
+            return  # it may then scale any kind, which `limits` reports
+        for replica in content.items("replicas"):
             self._try(build, replica, partial(transforms.scaled, replica=replica))
+
+    def _set_metadata(self, content: Node, build: Build) -> None:
+        namespace = content.at("namespace")
+        if namespace and namespace.value:
+            self._try(build, namespace, lambda items: self._moved(build, items, namespace))
+        prefix = content.text("namePrefix")
+        suffix = content.text("nameSuffix")
+        if prefix or suffix:
+            build.objects = [transforms.renamed(item, prefix, suffix) for item in build.objects]
+        build.objects = [transforms.labelled(item, content) for item in build.objects]
+        annotations = content.entries("commonAnnotations")
+        build.objects = [transforms.with_pairs(item, "annotations", annotations) for item in build.objects]
 
     def _moved(self, build: Build, items: list[Object], namespace: Node) -> list[Object]:
         objects, moves = transforms.moved(items, namespace)
@@ -216,9 +228,10 @@ class Builder:
             build.misfit(at.place, error)
 
     def _patch(self, folder: str, entry: Node, build: Build, *, texts: bool = False) -> None:
-        target, options = (entry.at("target"), entry.at("options")) if entry.entries() else (None, None)
+        target = entry.at("target")
+        options = entry.at("options")
         documents = self._reader.patch_documents(folder, entry, build)
-        if target is not None and sum(isinstance(each.value, dict) for each in documents) > 1:
+        if target is not None and sum(isinstance(document.value, dict) for document in documents) > 1:
             build.stop(entry.place, "has a target and several merge patches, must have one")
         for patch in documents:
             try:

@@ -20,45 +20,55 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
 
     `content` is the kustomization that was built. `command` is empty if no program is installed.
     """
-    errors = [each for each in build.problems if each.level is Level.ERROR]
+    errors = [problem for problem in build.problems if problem.level is Level.ERROR]
     if not errors:
         return build
     try:
         folder = copy.add(build.folder, content)
         if not command:
-            return replace(build, problems=[_with(each, INSTALL) for each in build.problems])
+            return replace(build, problems=[_with(problem, INSTALL) for problem in build.problems])
         printed = list(documents(program.run(command, copy.texts, folder), "the output of kustomize"))
     except (NotCopied, program.Failed, NotYaml) as error:
         why = f"kustomize cannot take over: {error}"
-        return replace(build, problems=[_with(each, why) if each.rule == "unread" else each for each in build.problems])
-    objects = located([item for each in printed for item in objects_in(each)], build.objects, errors[0].place)
-    warnings = [each for each in build.problems if each.level is not Level.ERROR]
+        problems = [_with(problem, why) if problem.rule == "unread" else problem for problem in build.problems]
+        return replace(build, problems=problems)
+    real = []
+    for document in printed:
+        real += objects_in(document)
+    objects = located(real, build.objects, errors[0].place)
+    warnings = [problem for problem in build.problems if problem.level is not Level.ERROR]
     return replace(build, objects=objects, problems=warnings, files=build.files | copy.read, by_kustomize=True)
 
 
-def _with(found: Finding, text: str) -> Finding:
-    return replace(found, text=f"{found.text}; {text}") if found.level is Level.ERROR else found
+def _with(problem: Finding, text: str) -> Finding:
+    return replace(problem, text=f"{problem.text}; {text}") if problem.level is Level.ERROR else problem
 
 
-def located(real: list[Object], own: list[Object], cause: Place) -> list[Object]:
-    """Return the `real` objects with the locations of the `own` ones. A value that differs is located at `cause`.
+def located(real: list[Object], built: list[Object], cause: Place) -> list[Object]:
+    """Return the `real` objects with the locations of the `built` ones. A value that differs is located at `cause`.
 
     Objects that kustomize names differently are paired by their order within their kind.
     """
-    named, kept = {identity(item): item for item in own}, set(map(identity, real))
-    renamed = grouped((item.kind, item) for item in reversed(own) if identity(item) not in kept)
-    found = []
+    named = {identity(item): item for item in built}
+    kept = set(map(identity, real))
+    renamed = grouped((item.kind, item) for item in reversed(built) if identity(item) not in kept)
+    objects = []
     for item in real:
-        twin = named.get(identity(item)) or (renamed[item.kind].pop() if renamed.get(item.kind) else None)
-        found.append(Object(_placed(item.root, twin.root if twin else None, cause), twin.names if twin else ()))
-    return found
+        twin = named.get(identity(item))
+        if twin is None and renamed.get(item.kind):
+            twin = renamed[item.kind].pop()
+        if twin is None:
+            objects.append(Object(_placed(item.root, None, cause)))
+        else:
+            objects.append(Object(_placed(item.root, twin.root, cause), twin.names))
+    return objects
 
 
-def _placed(real: Node, own: Node | None, cause: Place) -> Node:
-    if own is None or type(real.value) is not type(own.value):
+def _placed(real: Node, twin: Node | None, cause: Place) -> Node:
+    if twin is None or type(real.value) is not type(twin.value):
         return written(real.plain(), cause)
     if isinstance(real.value, dict):
-        return Node({key: _placed(each, own.value.get(key), cause) for key, each in real.value.items()}, own.place)
+        return Node({key: _placed(node, twin.value.get(key), cause) for key, node in real.value.items()}, twin.place)
     if isinstance(real.value, list):
-        return Node([_placed(each, own.at(number), cause) for number, each in enumerate(real.value)], own.place)
-    return own if real.value == own.value else Node(real.value, cause)
+        return Node([_placed(node, twin.at(number), cause) for number, node in enumerate(real.value)], twin.place)
+    return twin if real.value == twin.value else Node(real.value, cause)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from workflows.verify.kustomize.merge import Absent, NoFit
 from workflows.verify.kustomize.transforms import Identity, identities, identity
 from workflows.verify.objects import Object
-from workflows.yamls.located import Node, written
+from workflows.yamls.located import Node
 from workflows.yamls.reading import TooMany
 
 KSOPS = ("ksops", "viaduct.ai")
@@ -26,11 +26,13 @@ HASHED = "-<hash>"
 
 def sources(entry: Node) -> Iterator[tuple[Node, str, str]]:
     """Yield (entry, key, file) for each of a generator's `files` and `envs`. The key is empty for an env file."""
-    for each in entry.items("files"):
-        key, _, file = str(each.value).rpartition("=")
-        yield each, key or os.path.basename(file), file
-    for each in (*entry.items("envs"), *filter(None, [entry.at("env")])):
-        yield each, "", str(each.value)
+    for node in entry.items("files"):
+        key, _, file = str(node.value).rpartition("=")
+        yield node, key or os.path.basename(file), file
+    for node in entry.items("envs"):
+        yield node, "", str(node.value)
+    if env := entry.at("env"):  # the older form of `envs`
+        yield env, "", str(env.value)
 
 
 def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str], str] = lambda file: "") -> Object:
@@ -39,43 +41,65 @@ def generated(kind: str, entry: Node, options: Node | None, read: Callable[[str]
     `read` returns a file's text. Files are read only for ConfigMaps, because Flux takes variables and Helm values from
     them.
     """
-    literals = [(each, *str(each.value).partition("=")[::2]) for each in entry.items("literals")]
-    keys = [key for _, key, _ in literals] + [key for _, key, _ in sources(entry) if key]
-    if again := next((key for key in keys if keys.count(key) > 1), None):
-        raise NoFit(f"{kind} {entry.text('name')} has the key {again!r} twice")
-    data = {key: Node(value, each.place) for each, key, value in literals}
-    for each, key, file in sources(entry):
-        text = read(file) if kind == "ConfigMap" else ""
-        data |= {name: Node(value, each.place) for name, value in ([(key, text)] if key else _VARIABLE.findall(text))}
-    plain = any(each.text("disableNameSuffixHash") == "True" for each in (options, entry.at("options")) if each)
-    metadata = {
-        "name": Node(entry.text("name") + ("" if plain or entry.text("behavior") == "merge" else HASHED), entry.place)
-    }
+    _require_unique_keys(kind, entry)
+    name = entry.text("name")
+    suffix = HASHED if _gets_hash(entry, options) else ""
+    metadata = {"name": Node(name + suffix, entry.place)}
     if namespace := entry.at("namespace"):
         metadata["namespace"] = namespace
-    body = {**written({"apiVersion": "v1", "kind": kind}, entry.place).value, "metadata": Node(metadata, entry.place)}
-    made = Object(Node({**body, "data": Node(data, entry.place)}, entry.place))
-    return Object(made.root, ((made.namespace, entry.text("name")),))
+    fields = {"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": _data(kind, entry, read)}
+    root = Node({key: Node(value, entry.place) for key, value in fields.items()}, entry.place)
+    # Patches and later generators refer to it by the name without the hash.
+    return Object(root, names=((entry.text("namespace"), name),))
 
 
-def taken_in(items: list[Object], made: Object, behavior: str) -> list[Object]:
+def _require_unique_keys(kind: str, entry: Node) -> None:
+    keys = [str(literal.value).partition("=")[0] for literal in entry.items("literals")]
+    keys += [key for _, key, _ in sources(entry) if key]
+    if duplicate := next((key for key in keys if keys.count(key) > 1), None):
+        raise NoFit(f"{kind} {entry.text('name')} has the key {duplicate!r} twice")
+
+
+def _gets_hash(entry: Node, common_options: Node | None) -> bool:
+    for options in (common_options, entry.at("options")):
+        if options and options.text("disableNameSuffixHash") == "True":
+            return False
+    return entry.text("behavior") != "merge"
+
+
+def _data(kind: str, entry: Node, read: Callable[[str], str]) -> dict[str, Node]:
+    data = {}
+    for literal in entry.items("literals"):
+        key, _, value = str(literal.value).partition("=")
+        data[key] = Node(value, literal.place)
+    for source, key, file in sources(entry):
+        text = read(file) if kind == "ConfigMap" else ""
+        if key:
+            data[key] = Node(text, source.place)
+        else:
+            for name, value in _VARIABLE.findall(text):
+                data[name] = Node(value, source.place)
+    return data
+
+
+def taken_in(items: list[Object], new: Object, behavior: str) -> list[Object]:
     """Return the build's objects with a generated ConfigMap or Secret included.
 
     The generator's `behavior` decides whether it is added, is merged into an existing object or replaces one. Raise
     NoFit if kustomize would fail.
     """
-    same = [item for item in items if identities(item) & identities(made)]
+    namesakes = [item for item in items if identities(item) & identities(new)]
     if behavior in ("merge", "replace"):
-        if len(same) != 1:
-            raise Absent(f"behavior {behavior} needs one {made}, and there are {len(same)}")
-        return [_onto(item, made, behavior) if item is same[0] else item for item in items]
-    if same:
-        raise NoFit(f"{made.kind} {made.names[0][1]} exists already; behavior must be merge or replace")
-    return [*items, made]
+        if len(namesakes) != 1:
+            raise Absent(f"behavior {behavior} needs one {new}, and there are {len(namesakes)}")
+        return [_onto(item, new, behavior) if item is namesakes[0] else item for item in items]
+    if namesakes:
+        raise NoFit(f"{new.kind} {new.names[0][1]} exists already; behavior must be merge or replace")
+    return [*items, new]
 
 
-def _onto(item: Object, made: Object, behavior: str) -> Object:
-    data = made.root.value["data"]
+def _onto(item: Object, new: Object, behavior: str) -> Object:
+    data = new.root.value["data"]
     if behavior == "merge":
         data = Node(item.root.entries("data") | data.value, data.place)
     return Object(Node({**item.root.value, "data": data}, item.root.place), item.names)
@@ -84,22 +108,24 @@ def _onto(item: Object, made: Object, behavior: str) -> Object:
 def encrypted_files(generator: Object) -> Iterator[tuple[Node, str]]:
     """Yield each file entry of a ksops generator with its path, resolved relative to the generator's file."""
     folder = os.path.dirname(generator.path) or "."
-    lists = [generator.root, *generator.root.items("secretFrom")]
-    for entry in (item for each in lists for key in ("files", "envs", "binaryFiles") for item in each.items(key)):
-        yield entry, os.path.normpath(f"{folder}/{str(entry.value).rpartition('=')[2]}")
+    for section in (generator.root, *generator.root.items("secretFrom")):
+        for entry in (*section.items("files"), *section.items("envs"), *section.items("binaryFiles")):
+            _, _, file = str(entry.value).rpartition("=")
+            yield entry, os.path.normpath(f"{folder}/{file}")
 
 
-def appended(there: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
-    """Add the objects in `more` to the dictionary `there`, and return the duplicates that were already in it.
+def appended(by_identity: dict[Identity, Object], more: list[Object]) -> list[tuple[Object, str]]:
+    """Add the objects in `more` to the dictionary `by_identity`, and return the duplicates that were already in it.
 
     Each duplicate comes with a message that gives the file and line of its first definition. Raises TooMany if the
     build has too many objects.
     """
-    if len(there) + len(more) > MOST:
+    if len(by_identity) + len(more) > MOST:
         raise TooMany(f"{MOST:,} objects in one build")
-    twice = []
+    duplicates = []
     for item in more:
-        if first := there.get(key := identity(item)):
-            twice.append((item, f"{item} is there already, from {first.path}:{first.root.place.line}"))
-        there.setdefault(key, item)
-    return twice
+        key = identity(item)
+        if first := by_identity.get(key):
+            duplicates.append((item, f"{item} is there already, from {first.path}:{first.root.place.line}"))
+        by_identity.setdefault(key, item)
+    return duplicates

@@ -78,10 +78,16 @@ def _report_custom_fields(sources: Sources, folder: str, content: Node, build: B
 
 def may_rewrite(sources: Sources, build: Build, item: Object) -> bool:
     """Return whether a feature that this build has not followed may change one of its objects."""
-    for folder in () if build.by_kustomize else build.folders:
-        if content := sources.kustomization(folder):
-            targets = (each for entry in content.items("replacements") for each in _targets(sources, folder, entry))
-            if any(map(content.items, CANNOT_FOLLOW)) or any(_is_target(each, item) for each in targets):
+    if build.by_kustomize:
+        return False
+    for folder in build.folders:
+        content = sources.kustomization(folder)
+        if content is None:
+            continue
+        if any(map(content.items, CANNOT_FOLLOW)):
+            return True
+        for entry in content.items("replacements"):
+            if any(_is_target(target, item) for target in _targets(sources, folder, entry)):
                 return True
     return False
 
@@ -93,14 +99,17 @@ def _targets(sources: Sources, folder: str, entry: Node) -> list[Node]:
     """
     path = entry.text("path")
     documents = (sources.documents(os.path.normpath(f"{folder}/{path}")) if path else None) or [entry]
-    entries = [each for document in documents for each in document.items() or [document]]
-    return [target for each in entries for target in each.items("targets")] or [entry]
+    targets = []
+    for document in documents:
+        for replacement in document.items() or [document]:  # a file holds a list of them, or just one
+            targets += replacement.items("targets")
+    return targets or [entry]
 
 
 def _is_target(target: Node, item: Object) -> bool:
     try:
         selected = selects(target.at("select") or Node({}, target.place), item)
-        return selected and not any(selects(each, item) for each in target.items("reject"))
+        return selected and not any(selects(rejected, item) for rejected in target.items("reject"))
     except NoFit:
         return True
 
@@ -111,12 +120,24 @@ def configured(sources: Sources, folder: str, content: Node, build: Build) -> li
     Such a file makes the key change additional fields. The `configurations` files of the kustomization's bases count
     too.
     """
-    own = {at: each for at in build.folders if (each := sources.kustomization(at))} | {folder: content}
-    files = [os.path.normpath(f"{at}/{entry.value}") for at in own for entry in own[at].items("configurations")]
-    keys = {key for file in files for document in sources.documents(file) or [] for key in document.entries()}
-    found = {CONFIGURED[key] for key in keys if key in CONFIGURED} | set(RENAMES if "nameReference" in keys else ())
-    if any(each.items("crds") for each in own.values()):
-        found |= set(RENAMES)
-    if "labels" in found:
-        found.add("commonLabels")
-    return [key for key in sorted(found) if content.at(key)]
+    kustomizations = {base: sources.kustomization(base) for base in build.folders}
+    kustomizations[folder] = content
+    keys: set[str] = set()
+    for base, kustomization in kustomizations.items():
+        if kustomization is None:
+            continue
+        sections = _configured_sections(sources, base, kustomization)
+        keys.update(CONFIGURED[section] for section in sections if section in CONFIGURED)
+        if "nameReference" in sections or kustomization.items("crds"):  # `crds` can declare references too
+            keys.update(RENAMES)
+    if "labels" in keys:
+        keys.add("commonLabels")
+    return [key for key in sorted(keys) if content.at(key)]
+
+
+def _configured_sections(sources: Sources, folder: str, kustomization: Node) -> set[str]:
+    sections: set[str] = set()
+    for entry in kustomization.items("configurations"):
+        for document in sources.documents(os.path.normpath(f"{folder}/{entry.value}")) or []:
+            sections.update(document.entries())
+    return sections

@@ -14,8 +14,8 @@ class Absent(NoFit):
 def merged(below: Node, patch: Node) -> Node | None:
     """Apply a strategic merge patch to a value. Return None if the patch deletes it. Raises NoFit."""
     if not isinstance(patch.value, dict):
-        if patch.value is not None and below.value is not None and _said(patch) != _said(below):
-            raise NoFit(f"the patch has {_said(patch)} at line {patch.place.line}, the object has {_said(below)}")
+        if patch.value is not None and below.value is not None and _shape(patch) != _shape(below):
+            raise NoFit(f"the patch has {_shape(patch)} at line {patch.place.line}, the object has {_shape(below)}")
         return _in_quotes(patch) if below.quoted else patch
     directive = patch.text("$patch")
     if directive not in ("", "delete", "replace", "merge"):
@@ -24,13 +24,20 @@ def merged(below: Node, patch: Node) -> Node | None:
         return None
     content = {key: node for key, node in patch.value.items() if key != "$patch"}
     if below.value is not None and not isinstance(below.value, dict):
-        raise NoFit(f"the patch has a mapping at line {patch.place.line}, the object has {_said(below)}")
+        raise NoFit(f"the patch has a mapping at line {patch.place.line}, the object has {_shape(below)}")
     if directive == "replace":
         return Node(content, patch.place)
+    return _merged_fields(below, content)
+
+
+def _merged_fields(below: Node, fields: dict[str, Node]) -> Node:
     result = dict(below.value or {})
-    for key, node in content.items():
+    for key, node in fields.items():
         old = result.pop(key, None)
-        new = _new(node) if old is None else None if node.value is None else merged(old, node)
+        if node.value is None:  # null deletes the field
+            continue
+        # A new field is merged too, which drops the nulls and the directives in it.
+        new = merged(old or Node(None, node.place), node)
         if new is not None:
             result[key] = new
     return Node(result, below.place)
@@ -43,12 +50,7 @@ def _in_quotes(patch: Node) -> Node:
     return Node(str(patch.value).lower(), patch.place, '"')
 
 
-def _new(patch: Node) -> Node | None:
-    """Return the value that a patch adds for a new key: the patch without its nulls and delete directives."""
-    return None if patch.value is None else merged(Node(None, patch.place), patch)
-
-
-def _said(node: Node) -> str:
+def _shape(node: Node) -> str:
     if isinstance(node.value, dict | list):
         return "a mapping" if isinstance(node.value, dict) else "a list"
     return "a single value"

@@ -17,11 +17,11 @@ Without a limit, repeatedly copying a value into itself would double its size ea
 def operated(target: Node, operations: Node) -> Node:
     """Apply JSON6902 operations to an object and return the result. Raises NoFit."""
     for operation in operations.value:
-        target = _one(target, operation)
+        target = _apply(target, operation)
     return target
 
 
-def _one(target: Node, operation: Node) -> Node:
+def _apply(target: Node, operation: Node) -> Node:
     verb = operation.text("op")
     if verb not in VERBS or "path" not in operation.entries():
         raise NoFit(f"operation {verb!r} on {operation.text('path')!r}, expected {', '.join(VERBS)} and a path")
@@ -32,7 +32,8 @@ def _one(target: Node, operation: Node) -> Node:
         value = _get(target, origin)
         if _size(value) > COPIED:
             raise TooMany(f"{COPIED:,} values that one operation copies")
-        target = _set(target, origin, None) if verb == "move" else target
+        if verb == "move":
+            target = _set(target, origin, None)
         verb = "add"
     if verb == "test":
         if not path or not _same(_get(target, path), value):
@@ -109,12 +110,12 @@ def _set_item(node: Node, key: str, rest: list[str], value: Node | None, add: bo
     return Node(content, node.place)
 
 
-def _same(one: Node, other: Node) -> bool:
+def _same(node: Node, other: Node) -> bool:
     """Return whether two nodes are equal as JSON, where 1 differs from true."""
-    return bool(_typed(one.plain()) == _typed(other.plain()))
+    return bool(_typed(node.plain()) == _typed(other.plain()))
 
 
 def _typed(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _typed(each) for key, each in value.items()}
-    return [_typed(each) for each in value] if isinstance(value, list) else (isinstance(value, bool), value)
+        return {key: _typed(child) for key, child in value.items()}
+    return [_typed(child) for child in value] if isinstance(value, list) else (isinstance(value, bool), value)

@@ -55,15 +55,15 @@ class PrivateCopy:
 
     def add(self, folder: str, content: Node | None = None) -> str:
         """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises NotCopied."""
-        if any(contains(folder, each) for each in self._open):
+        if any(contains(folder, including) for including in self._open):
             raise NotCopied(f"{folder} contains itself")
         if folder not in self._names:
-            own = list(self.sources.kustomizations(folder).values())
-            if len(own) > 1 or any(any(kustomization_form.problems(each)) for each in own):
+            originals = list(self.sources.kustomizations(folder).values())
+            if len(originals) > 1 or any(any(kustomization_form.problems(original)) for original in originals):
                 raise NotCopied(f"the kustomization in {folder} is invalid")
             name = self._names[folder] = f"k{len(self._names)}"
             self._open.append(folder)
-            rewritten = _Folder(self, folder, name).kustomization(content or own[0])
+            rewritten = _Folder(self, folder, name).kustomization(content or originals[0])
             self._open.pop()
             order = {} if self._open else {"sortOptions": {"order": "fifo"}}
             self.keep(f"{name}/kustomization.yaml", _json({"resources": []} | rewritten | order))
@@ -87,7 +87,10 @@ class _Folder:
             if not is_inline(entry):
                 self._text(self._path(entry))
         generator = _mapping(
-            "name namespace behavior type literals options", files=_each(self._keyed), envs=self._files, env=self._file
+            "name namespace behavior type literals options",
+            files=_list_of(self._keyed),
+            envs=self._files,
+            env=self._file,
         )
         patch = _mapping("target options", path=self._file, patch=_patch_text)
         rewrite = _mapping(
@@ -95,25 +98,25 @@ class _Folder:
             "replicas vars generatorOptions",
             **dict.fromkeys(("resources", "bases", "components"), self._resources),
             **dict.fromkeys(("crds", "configurations"), self._files),
-            **dict.fromkeys(("patches", "patchesJson6902"), _each(patch)),
-            **dict.fromkeys(("configMapGenerator", "secretGenerator"), _each(generator)),
-            patchesStrategicMerge=_each(self._patch),
+            **dict.fromkeys(("patches", "patchesJson6902"), _list_of(patch)),
+            **dict.fromkeys(("configMapGenerator", "secretGenerator"), _list_of(generator)),
+            patchesStrategicMerge=_list_of(self._patch),
             replacements=self._replacements,
-            transformers=_each(self._transformers),
+            transformers=_list_of(self._transformers),
             openapi=_mapping("version", path=self._file),
         )
         return rewrite(_without(content, *LEFT_OUT, "generators"))
 
     def _resources(self, entries: Node) -> list[str]:
         """Leave out the remote ones, which `Builder` reports."""
-        return [self._resource(each) for each in entries.items() if not is_remote(each.text())]
+        return [self._resource(entry) for entry in entries.items() if not is_remote(entry.text())]
 
     def _resource(self, entry: Node) -> str:
         path = self._path(entry)
         return f"../{self._copy.add(path)}" if self._sources.kustomizations(path) else self._file(entry)
 
     def _replacements(self, entries: Node) -> list[Any]:
-        return _each(_mapping("source sourceValue targets", path=self._file))(entries)
+        return _list_of(_mapping("source sourceValue targets", path=self._file))(entries)
 
     def _patch(self, entry: Node) -> str:
         return self._kept(entry.text()) if is_inline(entry) else self._file(entry)
@@ -121,10 +124,13 @@ class _Folder:
     def _transformers(self, entry: Node) -> str:
         text = entry.text() if is_inline(entry) else self._allowed(self._path(entry))
         documents, broken = self._sources.try_inline(Node(text, entry.place))
-        found = [objects_in(each) for each in documents if each.value]
-        if broken or not all(found):
+        per_document = [objects_in(document) for document in documents if document.value]
+        if broken or not all(per_document):
             raise NotCopied(f"the transformer at {_where(entry)} is invalid")
-        return self._kept("\n---\n".join(_json(self._transformer(item.root)) for each in found for item in each))
+        texts = []
+        for transformers in per_document:
+            texts += [_json(self._transformer(item.root)) for item in transformers]
+        return self._kept("\n---\n".join(texts))
 
     def _transformer(self, config: Node) -> dict[str, Any]:
         if config.text("apiVersion") != "builtin" or config.text("kind") not in TRANSFORMERS:
@@ -134,7 +140,7 @@ class _Folder:
             "setRoleBindingSubjects target options patch patches jsonOp",
             metadata=lambda node: {key: node.text(key) for key in ("name", "namespace") if node.text(key)},
             path=self._file,
-            paths=_each(self._patch),
+            paths=_list_of(self._patch),
             replacements=self._replacements,
         )
         return rewrite(config)
@@ -145,7 +151,7 @@ class _Folder:
         return f"{key or os.path.basename(file)}={self._file(Node(file, entry.place))}"
 
     def _files(self, entries: Node) -> list[Any]:
-        return _each(self._file)(entries)
+        return _list_of(self._file)(entries)
 
     def _file(self, entry: Node) -> str:
         return self._kept(self._allowed(self._path(entry)))
@@ -184,22 +190,22 @@ def _mapping(plain: str, **rewritten: Rewrite) -> Callable[[Node], dict[str, Any
     def rewrite(node: Node) -> dict[str, Any]:
         if not isinstance(node.value, dict) or node.value.keys() - known.keys():
             raise NotCopied(f"{_where(node)} has an unknown key")
-        return {key: known[key](each) for key, each in node.value.items() if each.value not in (None, "")}
+        return {key: known[key](child) for key, child in node.value.items() if child.value not in (None, "")}
 
     return rewrite
 
 
-def _each(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
-    def each(node: Node) -> list[Any]:
+def _list_of(rewrite: Rewrite) -> Callable[[Node], list[Any]]:
+    def rewrite_list(node: Node) -> list[Any]:
         if not isinstance(node.value, list):
             raise NotCopied(f"{_where(node)} is not a list")
         return [rewrite(item) for item in node.value]
 
-    return each
+    return rewrite_list
 
 
 def _without(node: Node, *keys: str) -> Node:
-    return Node({key: each for key, each in node.entries().items() if key not in keys}, node.place)
+    return Node({key: child for key, child in node.entries().items() if key not in keys}, node.place)
 
 
 def _patch_text(node: Node) -> str:

@@ -30,11 +30,16 @@ def installed(top: str) -> Sequence[str] | None:
     if os.environ.get(SWITCH) == "off":
         return None
     tree = os.path.realpath(top)
-    folders = [each for each in os.get_exec_path() if os.path.isabs(each) and not within(os.path.realpath(each), tree)]
+
+    def is_outside(path: str) -> bool:
+        return os.path.isabs(path) and not within(os.path.realpath(path), tree)
+
+    folders = [folder for folder in os.get_exec_path() if is_outside(folder)]
     for name, verb in PROGRAMS.items():
-        for found in filter(None, (shutil.which(name, path=each) for each in folders)):
-            if os.path.isabs(found) and not within(os.path.realpath(found), tree):
-                return found, verb
+        for folder in folders:
+            executable = shutil.which(name, path=folder)
+            if executable and is_outside(executable):  # it may be a symlink into the tree
+                return executable, verb
     return ()
 
 
@@ -49,12 +54,12 @@ def run(command: Sequence[str], texts: Mapping[str, str], folder: str) -> str:
         for path, text in {**texts, "kubeconfig": "["}.items():
             Path(scratch, path).parent.mkdir(exist_ok=True)
             Path(scratch, path).write_bytes(text.encode(errors="replace"))
-        own = {"PATH": f"{scratch}/none", "HOME": scratch, "KUBECONFIG": f"{scratch}/kubeconfig"}
+        environment = {"PATH": f"{scratch}/none", "HOME": scratch, "KUBECONFIG": f"{scratch}/kubeconfig"}
         try:
             code = subprocess.call(  # noqa: S603
                 (*command, f"./{folder}"),
                 cwd=scratch,
-                env=own | _for_kuberlr(),
+                env=environment | _for_kuberlr(),
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.DEVNULL,

@@ -7,7 +7,7 @@ import re
 from workflows.verify.findings import Level
 from workflows.verify.kustomize.build import Build
 from workflows.verify.kustomize.transforms import as_text
-from workflows.verify.objects import Object, objects_in
+from workflows.verify.objects import Object
 from workflows.verify.sources import Sources
 from workflows.yamls.located import Node, Place
 
@@ -52,8 +52,7 @@ class Reader:
         if crowded := _SEPARATOR.search(text):
             line = text[: crowded.start()].count("\n") + 1
             build.stop(Place(path, line), "`---` is not alone on its line")
-        items = [each for document in documents for each in objects_in(document)]
-        return [Object(as_text(each.root, "annotations")) for each in items]
+        return [Object(as_text(item.root, "annotations")) for item in self.sources.objects(path)]
 
     def contained(self, folder: str, path: str, entry: Node, build: Build) -> bool:
         """Return whether kustomize may load the file, and record a build error if not.
@@ -84,24 +83,31 @@ class Reader:
                 build.stop(entry.place, f"{entry.value} {problem.text}")
 
     def patch_documents(self, folder: str, entry: Node, build: Build) -> list[Node]:
-        whole = bool(entry.entries())
-        inline, path = (entry.at("patch"), entry.at("path")) if whole else (entry if is_inline(entry) else None, entry)
-        if whole and bool(inline) is bool(path):
-            build.stop(
-                entry.place,
-                "a patch has `patch` and `path`, must have one of both"
-                if path
-                else "a patch has neither `patch` nor `path`",
-            )
+        if not entry.entries():  # `patchesStrategicMerge` has the text or the path itself
+            if is_inline(entry):
+                return self._inline_patch(entry, build)
+            return self._patch_file(folder, entry, entry, build)
+        inline = entry.at("patch")
+        path = entry.at("path")
+        if inline and path:
+            build.stop(entry.place, "a patch has `patch` and `path`, must have one of both")
             return []
-        if inline is not None and isinstance(inline.value, dict | list):
-            return [inline]  # the format of older Flux Kustomizations
-        if inline is not None:
-            _as_json(str(inline.value).lstrip(), inline.place, build)
-            return self.sources.inline(inline)
-        assert path is not None
+        if inline:
+            return self._inline_patch(inline, build)
+        if path:
+            return self._patch_file(folder, entry, path, build)
+        build.stop(entry.place, "a patch has neither `patch` nor `path`")
+        return []
+
+    def _inline_patch(self, patch: Node, build: Build) -> list[Node]:
+        if isinstance(patch.value, dict | list):
+            return [patch]  # the format of older Flux Kustomizations
+        _as_json(str(patch.value).lstrip(), patch.place, build)
+        return self.sources.inline(patch)
+
+    def _patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
         file = os.path.normpath(f"{folder}/{path.value}")
-        level = Level.ERROR if any(each.judged for each in build.objects) else Level.WARNING
+        level = Level.ERROR if any(item.judged for item in build.objects) else Level.WARNING
         if _is_url(str(path.value), path, build, level) or not self.contained(folder, file, path, build):
             return []
         documents = self.sources.documents(file)
@@ -110,7 +116,7 @@ class Reader:
             return []
         self._use(file, path, build)
         _as_json(self.sources.text(file) or "", Place(file, 1), build)
-        if not documents and not whole:
+        if not documents and not entry.entries():
             build.stop(entry.place, f"patch {path.value} is empty")
         return documents
 
@@ -155,16 +161,17 @@ def contains(folder: str, path: str) -> bool:
 
 def _validated(documents: list[Node], entry: Node, build: Build) -> None:
     """Record a build error for each resource document that is not an object with a kind and a name."""
-    for document in [item for each in documents for item in _items(each)]:
-        lacks = _lacks(document)
-        if lacks and document.value:
-            build.stop(document.place, f"{lacks}, and is in `resources` at {entry.place.path}:{entry.place.line}")
+    for document in documents:
+        for item in _items(document):
+            lacks = _lacks(item)
+            if lacks and item.value:
+                build.stop(item.place, f"{lacks}, and is in `resources` at {entry.place.path}:{entry.place.line}")
 
 
 def _items(document: Node) -> list[Node]:
     """Return the items of a List, or else the document itself."""
-    whole = document.text("kind").endswith("List") and isinstance(document.nearest("items")[0].value, list)
-    return document.items("items") if whole else [document]
+    is_list = document.text("kind").endswith("List") and isinstance(document.nearest("items")[0].value, list)
+    return document.items("items") if is_list else [document]
 
 
 def _lacks(document: Node) -> str | None:

@@ -50,34 +50,38 @@ def selects(target: Node, item: Object) -> bool:
 
     Fields are anchored regular expressions, and an absent field matches everything.
     """
-    first = item.names[0] if item.names else (item.namespace, item.name)
+    original_namespace, original_name = item.names[0] if item.names else (item.namespace, item.name)
     fields = {
         "group": [item.group],
         "version": [item.version],
         "kind": [item.kind],
-        "name": [first[1], item.name],
-        "namespace": [effective(item, first[0]), effective(item, item.namespace)],
+        "name": [original_name, item.name],
+        "namespace": [effective(item, original_namespace), effective(item, item.namespace)],
     }
-    meant = [_matches(target.text(field), seen) for field, seen in fields.items()]  # validates every pattern
-    metadata = {which: item.root.entries("metadata", which) for which in ("labels", "annotations")}
-    return all(meant) and all(
-        _labelled(target.text(f"{which[:-1]}Selector"), pairs) for which, pairs in metadata.items()
+    matches = [_matches(target.text(field), values) for field, values in fields.items()]  # validates every pattern
+    return (
+        all(matches)
+        and _labelled(target.text("labelSelector"), item.root.entries("metadata", "labels"))
+        and _labelled(target.text("annotationSelector"), item.root.entries("metadata", "annotations"))
     )
 
 
-def _matches(pattern: str, seen: list[str]) -> bool:
+def _matches(pattern: str, values: list[str]) -> bool:
     if not pattern:
         return True
     if _SLOW.search(pattern) or len(_REPEATED.findall(pattern)) > 3:
         raise NoFit(f"target {pattern[:60]!r} is not one that verify can follow")
     try:
-        return any(re.fullmatch(pattern, each) is not None for each in seen)
+        return any(re.fullmatch(pattern, value) is not None for value in values)
     except re.error as error:
         raise NoFit(f"target {pattern!r} is not a regular expression") from error
 
 
 def _labelled(selector: str, labels: dict[str, Node]) -> bool:
-    return all(_holds(selector, term, labels) for term in re.split(r",(?![^(]*\))", selector)) if selector else True
+    if not selector:
+        return True
+    terms = re.split(r",(?![^(]*\))", selector)  # not at the commas of `in (a,b)`
+    return all(_holds(selector, term, labels) for term in terms)
 
 
 def _holds(selector: str, term: str, labels: dict[str, Node]) -> bool:

@@ -29,7 +29,7 @@ Identity = tuple[str, str, str, str, str]
 
 def identities(item: Object) -> set[Identity]:
     """Return the object's current and earlier kustomize identities: (group, version, kind, namespace, name)."""
-    return {_identity(item, *each) for each in (*item.names, (item.namespace, item.name))}
+    return {_identity(item, namespace, name) for namespace, name in (*item.names, (item.namespace, item.name))}
 
 
 def identity(item: Object) -> Identity:
@@ -54,9 +54,10 @@ def patched(
         raise NoFit("it is neither an object nor a list of operations")
     if not patch.text("kind") or not patch.text("metadata", "name"):
         raise NoFit("it has no kind or no metadata.name; a merge patch has both")
-    patch = as_text(patch, "labels", "annotations") if texts or target is not None else patch
-    meant = _named(items, Object(patch)) if target is None else [item for item in items if selects(target, item)]
-    chosen = {id(item) for item in meant}
+    if texts or target is not None:
+        patch = as_text(patch, "labels", "annotations")
+    selected = _named(items, Object(patch)) if target is None else [item for item in items if selects(target, item)]
+    chosen = {id(item) for item in selected}
     changed = [_merged(item, patch, options) if id(item) in chosen else item for item in items]
     return apart([item for item in changed if item is not None])
 
@@ -74,10 +75,10 @@ def apart(items: list[Object]) -> list[Object]:
 def as_text(root: Node, *fields: str) -> Node:
     """Convert the values of the given metadata fields to strings, as kustomize does: -1 to "-1", and null to "null"."""
     metadata = dict(root.entries("metadata"))
-    for which in fields:
-        if pairs := root.entries("metadata", which):
+    for field in fields:
+        if pairs := root.entries("metadata", field):
             content = {key: Node(_text(node.value), node.place) for key, node in pairs.items()}
-            metadata[which] = Node(content, metadata[which].place)
+            metadata[field] = Node(content, metadata[field].place)
     if not metadata:
         return root
     return Node({**root.value, "metadata": Node(metadata, root.value["metadata"].place)}, root.place)
@@ -99,11 +100,11 @@ def _operated(items: list[Object], target: Node | None, patch: Node) -> list[Obj
 
 
 def _named(items: list[Object], wanted: Object) -> list[Object]:
-    found = [item for item in items if identity(wanted) in identities(item)]
-    if len(found) == 1:
-        return found
-    if found:
-        raise NoFit(f"{len(found)} objects are meant by {wanted}")
+    matches = [item for item in items if identity(wanted) in identities(item)]
+    if len(matches) == 1:
+        return matches
+    if matches:
+        raise NoFit(f"{len(matches)} objects are meant by {wanted}")
     near = [item for item in items if (item.kind, item.name) == (wanted.kind, wanted.name)]
     seen = f"; there is {near[0].root.text('apiVersion')} {near[0]}" if near else ""
     raise Absent(f"there is no {wanted.root.text('apiVersion')} {wanted} to patch{seen}")
@@ -163,32 +164,35 @@ def scaled(items: list[Object], replica: Node) -> list[Object]:
 
     Raises NoFit if no object that kustomize can scale has the entry's name. kustomize cannot scale MachineDeployments.
     """
-    wanted, count = replica.text("name"), replica.entries().get("count", Node(0, replica.place))
-    meant = [item for item in items if item.kind in SCALED and wanted in {name for *_, name in identities(item)}]
-    if not meant:
+    wanted = replica.text("name")
+    count = replica.entries().get("count", Node(0, replica.place))
+    selected = [item for item in items if item.kind in SCALED and _has_had_name(item, wanted)]
+    if not selected:
         raise Absent(f"`replicas` of {wanted!r} fits none of {', '.join(sorted(SCALED))}; patch other kinds")
-    return [_scaled(item, count) if item in meant else item for item in items]
+    return [_scaled(item, count) if item in selected else item for item in items]
 
 
 def _scaled(item: Object, count: Node) -> Object:
-    spec = item.root.at("spec") or Node({}, item.root.place)
-    return Object(
-        Node({**item.root.value, "spec": Node({**spec.value, "replicas": count}, spec.place)}, item.root.place),
-        item.names,
-    )
+    old_spec = item.root.at("spec") or Node({}, item.root.place)
+    spec = Node({**old_spec.value, "replicas": count}, old_spec.place)
+    return Object(Node({**item.root.value, "spec": spec}, item.root.place), item.names)
+
+
+def _has_had_name(item: Object, name: str) -> bool:
+    return name == item.name or any(name == earlier for _, earlier in item.names)
 
 
 def labelled(item: Object, content: Node) -> Object:
-    for pairs in (*(entry.entries("pairs") for entry in content.items("labels")), content.entries("commonLabels")):
-        item = with_pairs(item, "labels", pairs)
-    return item
+    for entry in content.items("labels"):
+        item = with_pairs(item, "labels", entry.entries("pairs"))
+    return with_pairs(item, "labels", content.entries("commonLabels"))
 
 
-def with_pairs(item: Object, which: str, pairs: dict[str, Node]) -> Object:
+def with_pairs(item: Object, field: str, pairs: dict[str, Node]) -> Object:
     if not pairs:
         return item
-    old = item.root.entries("metadata", which)
-    return Object(_with_metadata(item, which, Node(old | pairs, item.place("metadata", which))), item.names)
+    old = item.root.entries("metadata", field)
+    return Object(_with_metadata(item, field, Node(old | pairs, item.place("metadata", field))), item.names)
 
 
 def _with_metadata(item: Object, key: str, value: Node) -> Node:
