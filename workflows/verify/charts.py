@@ -63,8 +63,8 @@ class Charts:
     def __init__(self, paths: Iterable[str], helm: str | None, top: str, files: Files | None = None) -> None:
         folders = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) == "Chart.yaml"}
         self._top = os.path.realpath(top)
-        self._at_the_top = {each for each in folders if os.path.realpath(each) == self._top}
-        self.folders = {each for each in folders if self._outermost(folders, each) in (each, None)}
+        self._at_the_top = {folder for folder in folders if os.path.realpath(folder) == self._top}
+        self.folders = {folder for folder in folders if self._outermost(folders, folder) in (folder, None)}
         """Folders of the charts that are not subcharts."""
         self.used: set[str] = set()
         """Folders of the charts that an Argo CD Application or Flux HelmRelease in this repository uses."""
@@ -112,7 +112,7 @@ class Charts:
         Without helm, return a single warning for all these charts, because there may be hundreds.
         """
         if self._helm is not None or len(folders) < 2:
-            return [self.build(each, None) for each in folders]
+            return [self.build(folder, None) for folder in folders]
         place = Place(os.path.normpath(f"{folders[0]}/Chart.yaml"), 1)
         text = f"{len(folders)} charts are not rendered ({few(folders)}), their {NOT_VERIFIED}"
         command = "capi-rollout verify . --helm"
@@ -132,13 +132,17 @@ class Charts:
                     with open(file, "wb") as stream:
                         stream.write(values.encode())
                     command += ["--values", file]
-                command += [word for setting in release.settings for word in ("--set", setting)]
+                for setting in release.settings:
+                    command += ["--set", setting]
             folder = self._files.on_disk(folder, f"{scratch}/chart")
             command += ["--", release.name if release else "release", os.path.abspath(folder)]  # `--` ends the options
-            own = {"PATH": os.environ.get("PATH", os.defpath), "HOME": scratch}  # excludes the user's helm plugins
+            environment = {
+                "PATH": os.environ.get("PATH", os.defpath),
+                "HOME": scratch,
+            }  # excludes the user's helm plugins
             try:
                 done = subprocess.run(  # noqa: S603
-                    command, capture_output=True, errors="replace", env=own, timeout=SECONDS, check=False
+                    command, capture_output=True, errors="replace", env=environment, timeout=SECONDS, check=False
                 )
             except subprocess.TimeoutExpired as error:
                 raise NotRendered(f"it takes longer than {SECONDS} s") from error
@@ -153,14 +157,16 @@ class Charts:
 
     def _leads_out(self, folder: str) -> str | None:
         """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
-        ahead = [folder]
-        for each in ahead:
-            paths = (f"{at}/{name}" for at, folders, files in os.walk(each) for name in (*folders, *files))
+        queue = [folder]
+        for top in queue:
+            paths = []
+            for parent, folders, files in os.walk(top):
+                paths += [f"{parent}/{name}" for name in (*folders, *files)]
             for link in filter(os.path.islink, paths):
                 if not within(real := os.path.realpath(link), self._top):
                     return link
-                if real not in ahead:
-                    ahead.append(real)  # inside the tree, but it may contain more symlinks
+                if real not in queue:
+                    queue.append(real)  # inside the tree, but it may contain more symlinks
         return None
 
 

@@ -60,18 +60,22 @@ class Commit:
         if other is None:
             pinned = self.repository.submodules()
             absent = {name for name in pinned if not os.path.exists(f"{self.repository.top}/{name}/.git")}
-            was = {name: entry.id for name, entry in self._absent.items()}
-            moved = {name for name in absent | was.keys() if pinned.get(name) != was.get(name)}
+            old_pins = {name: entry.id for name, entry in self._absent.items()}
+            moved = {name for name in absent | old_pins.keys() if pinned.get(name) != old_pins.get(name)}
             return self.changed | self._untracked | moved
-        own, others = (
-            {name: entry for name, (_, entry) in each._files.items()} | each._absent for each in (self, other)
-        )
-        return {name for name in own.keys() | others.keys() if own.get(name) != others.get(name)}
+        entries = self._entries()
+        other_entries = other._entries()
+        return {name for name in entries | other_entries if entries.get(name) != other_entries.get(name)}
+
+    def _entries(self) -> dict[str, Entry]:
+        return {name: entry for name, (_, entry) in self._files.items()} | self._absent
 
     @cached_property
     def _untracked(self) -> set[str]:
         repositories = {repository for repository, _ in self._files.values()} | {self.repository}
-        paths = (f"{each.top}/{name}" for each in repositories for name in each.untracked())
+        paths = []
+        for repository in repositories:
+            paths += [f"{repository.top}/{name}" for name in repository.untracked()]
         return set(map(self.repository.inside, paths))
 
     def names(self) -> list[str]:
@@ -90,8 +94,12 @@ class Commit:
 
     def is_same_in(self, other: "Commit", path: str) -> bool:
         """Return whether the file is identical in both commits."""
-        own, others = (each._files.get(each._behind(each.repository.inside(path))) for each in (self, other))
-        return own is not None and others is not None and own[1] == others[1]
+        entry = self._entry_behind(path)
+        return entry is not None and entry == other._entry_behind(path)
+
+    def _entry_behind(self, path: str) -> Entry | None:
+        name = self._behind(self.repository.inside(path))
+        return self._files[name][1] if name in self._files else None
 
     def text(self, path: str) -> str | None:
         name = self._behind(self.repository.inside(path))
@@ -125,11 +133,14 @@ class Commit:
         root = self.repository.inside(folder)
         if not below(root, [*self.changed, *self._untracked]):
             return folder
-        files = {
-            f"charts/{each.name}": each.read_bytes() for each in Path(folder).glob("charts/*.tgz") if each.is_file()
-        }
+        files = {}
+        for archive in Path(folder).glob("charts/*.tgz"):
+            if archive.is_file():
+                files[f"charts/{archive.name}"] = archive.read_bytes()
         for name in below(root, [*self._files]):
-            if (target := self._behind(name)) in self._files and not {"", ".."} & {*name.split("/")}:
+            target = self._behind(name)
+            leaves_the_copy = any(part in ("", "..") for part in name.split("/"))
+            if target in self._files and not leaves_the_copy:
                 files[os.path.relpath(name, root)] = self._content(target)
         for name, content in files.items():
             Path(scratch, name).parent.mkdir(parents=True, exist_ok=True)

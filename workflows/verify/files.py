@@ -97,8 +97,9 @@ class Worktree:
         if linked:
             real = os.path.realpath(real)
         top = self._top or self._walked
-        ours = linked or self._top or (top and within(os.path.abspath(path), top))  # a parent folder may be the symlink
-        if ours and top and not within(real, top) and not os.path.isdir(real):
+        # A parent folder may be the symlink.
+        must_be_inside = linked or self._top or (top and within(os.path.abspath(path), top))
+        if must_be_inside and top and not within(real, top) and not os.path.isdir(real):
             raise Unreadable("a symlink that points outside this tree") if linked else FileNotFoundError(path)
         return real
 
@@ -128,18 +129,18 @@ def decoded(content: bytes) -> str:
 
 
 def _walked(top: str, *, dots: bool = False) -> Iterator[str]:
-    ahead = [top]
-    while ahead:
-        at = ahead.pop()
+    pending = [top]
+    while pending:
+        at = pending.pop()
         try:
-            with os.scandir(at) as found:
-                entries = sorted(found, key=lambda entry: entry.name)
+            with os.scandir(at) as listing:
+                entries = sorted(listing, key=lambda entry: entry.name)
         except OSError:
             yield at
             continue
         folders = {entry.name for entry in entries if entry.is_dir(follow_symlinks=False)}
         entered = (name for name in folders - {".git"} if dots or not name.startswith("."))
-        ahead += [f"{at}/{name}" for name in sorted(entered, reverse=True)]
+        pending += [f"{at}/{name}" for name in sorted(entered, reverse=True)]
         yield from (f"{at}/{entry.name}" for entry in entries if is_read(entry.name) and entry.name not in folders)
 
 
@@ -198,7 +199,11 @@ class Without:
 def is_listed(path: str, folder: str, patterns: tuple[str, ...]) -> bool:
     """Return whether one of the patterns, which are relative to `folder`, matches the file or a folder above it."""
     trail = trail_of(os.path.relpath(path, folder)) if patterns else []
-    return any(fnmatchcase(each, os.path.normpath(pattern).strip("/")) for pattern in patterns for each in trail)
+    for pattern in patterns:
+        normalized = os.path.normpath(pattern).strip("/")
+        if any(fnmatchcase(prefix, normalized) for prefix in trail):
+            return True
+    return False
 
 
 def is_read(name: str) -> bool:

@@ -36,20 +36,20 @@ class Finding:
         return self.text if self.text.startswith(self.object) else f"{self.object}: {self.text}"
 
 
-def finding(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
+def finding(rule: str, subject: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
     """Return an error finding.
 
     `next` is the command suggested to the user; by default it opens the file at the line.
     """
-    return Finding(rule, Level.ERROR, place, str(what), text, next or edit(place))
+    return Finding(rule, Level.ERROR, place, str(subject), text, next or edit(place))
 
 
 def edit(place: Place) -> str:
     return f"${{EDITOR:-vi}} +{place.line} {shell.path(place.path)}"
 
 
-def warning(rule: str, what: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
-    return replace(finding(rule, what, place, text, next=next), level=Level.WARNING)
+def warning(rule: str, subject: Object | str, place: Place, text: str, *, next: str = "") -> Finding:
+    return replace(finding(rule, subject, place, text, next=next), level=Level.WARNING)
 
 
 def verify_what(prints: str) -> str:

@@ -14,15 +14,15 @@ from workflows.yamls.header import EARLIER_HEADER, HEADER
 CONFIG_FILE = "rollout.yaml"
 
 
-def at_the_source(found: Iterable[Finding], sources: Sources) -> list[Finding]:
+def at_the_source(findings: Iterable[Finding], sources: Sources) -> list[Finding]:
     """Return the findings. Those that would open a generated file open the config file and export it instead."""
     generated = cache(partial(is_generated, sources))
-    return [
-        replace(each, next=_edit_and_export(each.place.path))
-        if each.next == edit(each.place) and generated(each.place.path)
-        else each
-        for each in found
-    ]
+    redirected = []
+    for finding in findings:
+        if finding.next == edit(finding.place) and generated(finding.place.path):
+            finding = replace(finding, next=_edit_and_export(finding.place.path))
+        redirected.append(finding)
+    return redirected
 
 
 def is_generated(sources: Sources, path: str) -> bool:
@@ -31,7 +31,7 @@ def is_generated(sources: Sources, path: str) -> bool:
 
 def _edit_and_export(generated: str) -> str:
     """Use the nearest config file above the generated one, or else that of the current folder."""
-    above = (os.path.relpath(each / CONFIG_FILE) for each in PurePath(os.path.abspath(generated)).parents)
+    above = (os.path.relpath(folder / CONFIG_FILE) for folder in PurePath(os.path.abspath(generated)).parents)
     file = next(filter(os.path.isfile, above), CONFIG_FILE)
     return f"${{EDITOR:-vi}} {shell.path(file)} && {export_of(file)}"
 

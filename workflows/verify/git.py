@@ -61,13 +61,13 @@ class Repository:
     def commit(self, name: str) -> str:
         """Resolve a revision to its full commit hash. Raises NoCommit."""
         try:
-            found = git(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}").strip()
+            sha = git(self.top, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}").strip()
         except NoCommit:
-            found = ""
-        if not found.isalnum():
+            sha = ""
+        if not sha.isalnum():
             where = "a shallow clone" if self._is_shallow else "this repository"
             raise NoCommit(f"there is no commit {name} in {where}", self._fetch(name))
-        return found
+        return sha
 
     def _fetch(self, name: str) -> str:
         remotes = git(self.top, "remote").split()
@@ -91,10 +91,10 @@ class Repository:
         head = git(self.top, "cat-file", "commit", tip).partition("\n\n")[0]
         if f"parent {commit}" in head.splitlines():
             return commit  # also works for a merge commit that CI checked out without history
-        found = run(self.top, "merge-base", tip, commit).stdout.decode().strip()
-        if not found and self._is_shallow:
+        base = run(self.top, "merge-base", tip, commit).stdout.decode().strip()
+        if not base and self._is_shallow:
             raise NoCommit("this shallow clone lacks the merge base", "git fetch --unshallow")
-        return found or commit
+        return base or commit
 
     def tree(self, commit: str) -> dict[str, Entry]:
         """Return the commit's files by name."""
@@ -112,7 +112,11 @@ class Repository:
         """Return git settings that disable all filter drivers, which would otherwise run external programs."""
         listed = run(self.top, "config", "--name-only", "-z", "--get-regexp", r"^filter\.").stdout.decode()
         drivers = {name.rpartition(".")[0] for name in listed.split("\0") if name}
-        return {f"{each}.{key}": value for each in drivers for key, value in _NO_FILTER.items()}
+        settings = {}
+        for driver in drivers:
+            for key, value in _NO_FILTER.items():
+                settings[f"{driver}.{key}"] = value
+        return settings
 
     def holds_open(self, path: str) -> bool:
         """Return whether git would store this file in plaintext: it is neither ignored nor encrypted by git-crypt or
@@ -148,8 +152,8 @@ class Repository:
 
     def remotes(self) -> set[str]:
         """Return the URLs of the repository's remotes."""
-        lines = git(self.top, "remote", "-v").splitlines()
-        return {parts[1] for line in lines if len(parts := line.split()) > 1}
+        rows = [line.split() for line in git(self.top, "remote", "-v").splitlines()]
+        return {row[1] for row in rows if len(row) > 1}
 
     def inside(self, path: str) -> str:
         """Return a working-tree file's path relative to the repository root."""
@@ -183,17 +187,19 @@ class Repository:
         return self._modules[name]
 
     def close(self) -> None:
-        for each in self._modules.values():
-            each.close()
+        for module in self._modules.values():
+            module.close()
         if self._process is not None:
             self._process.communicate()
 
 
 def _is_below_one(folder: str) -> bool:
-    at = os.path.realpath(folder)
-    while not os.path.lexists(f"{at}/.git"):
-        if at == (at := os.path.dirname(at)):
+    folder = os.path.realpath(folder)
+    while not os.path.lexists(f"{folder}/.git"):
+        parent = os.path.dirname(folder)
+        if parent == folder:
             return False
+        folder = parent
     return True
 
 

@@ -49,11 +49,15 @@ def broken(tree: Tree) -> Iterator[Finding]:
     `verify` calls this once for the deployed manifests, and again for the undeployed ones if there are any. Parse
     errors in files that no build uses are reported only by the last call.
     """
+    paths: set[str] = set()
     for applier in tree.subjects:
         yield from applier.problems
-    samples = any(not each.reached for each in tree.appliers)
-    unused = tree.sources.problems.keys() - tree.used if tree.reached is not samples else set[str]()
-    for path in sorted(unused.union(*(each.files for each in tree.subjects))):
+        paths |= applier.files
+    has_undeployed = any(not applier.reached for applier in tree.appliers)
+    is_last_call = not tree.reached if has_undeployed else tree.reached
+    if is_last_call:
+        paths |= tree.sources.problems.keys() - tree.used
+    for path in sorted(paths):
         yield from tree.sources.problems.get(path, [])
 
 
@@ -147,7 +151,7 @@ class Report:
     """Lines about the safeguards that a config file does not mention."""
 
     def count(self, level: Level) -> int:
-        return sum(1 for each in self.findings if each.level is level)
+        return sum(1 for finding in self.findings if finding.level is level)
 
 
 def judge(folder: str, options: Options | None = None) -> Report:
@@ -164,32 +168,36 @@ def judge(folder: str, options: Options | None = None) -> Report:
     files = Without(worktree, folder, patterns, repository.holds if repository else lambda path: True)
     sources = Sources(files)
     tree = _load(sources, folder, repository, options.helm)
-    found = list(_found(tree, OF_WHAT_IS_APPLIED)) + [each for rule in OF_FILES for each in rule(tree)]
-    found += config_file.unloadable(tree)
+    findings = list(_run_rules(tree, OF_WHAT_IS_APPLIED))
+    for rule in OF_FILES:
+        findings += rule(tree)
+    findings += config_file.unloadable(tree)
     unseen, fetch, same = "", "", False
     try:
         commit = Commit(repository or Repository(folder), options.since)
         same = not commit.changed and not commit.repository.untracked()
-        found += () if same else _changed(tree, commit, patterns, options)
+        if not same:
+            findings += _changed(tree, commit, patterns, options)
     except NoCommit as error:
-        unseen, fetch = str(error), error.fetch
+        unseen = str(error)
+        fetch = error.fetch
     finally:
         if repository:
             repository.close()
-    reported = [each for each in found if not options.only or each.place.path in options.only]
+    reported = [finding for finding in findings if not options.only or finding.place.path in options.only]
     return Report(
-        tuple(at_the_source(_in_order(reported), sources)),
-        len(tree.paths),
-        len(_judged(tree, reached=True)),
-        unseen,
-        fetch,
-        same,
-        len(_judged(tree, reached=False)),
-        len(files.left_out),
-        len(set(found)) - len(set(reported)),
-        tuple(sorted(options.only - {*tree.paths, *tree.used, *files.left_out})),
-        tuple(not_checked(tree.not_checked)),
-        tuple(safeguards.unset(tree)),
+        findings=tuple(at_the_source(_in_order(reported), sources)),
+        files=len(tree.paths),
+        objects=len(_judged(tree, reached=True)),
+        unseen=unseen,
+        fetch=fetch,
+        same=same,
+        unreached=len(_judged(tree, reached=False)),
+        left_out=len(files.left_out),
+        elsewhere=len(set(findings)) - len(set(reported)),
+        missed=tuple(sorted(options.only - {*tree.paths, *tree.used, *files.left_out})),
+        not_checked=tuple(not_checked(tree.not_checked)),
+        unset=tuple(safeguards.unset(tree)),
     )
 
 
@@ -206,10 +214,10 @@ def _changed(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Opt
     files = Without(commit, tree.folder, patterns)
     before = _load(Sources(files, tree.sources, commit.is_same), tree.folder, commit.repository, options.helm)
     rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.since) for rule in OF_A_CHANGE)
-    return _found(tree, rules)
+    return _run_rules(tree, rules)
 
 
-def _found(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
+def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
     """Run the `verify` rules on the repository and yield their findings.
 
     For a manifest that neither Argo CD nor Flux applies, errors are downgraded to warnings. Such a manifest may be a
@@ -218,12 +226,15 @@ def _found(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
     rules = tuple(rules)
     for reached in (True, False):
         part = tree.of(reached=reached)
-        found = [each for rule in rules for each in rule(part)]
-        yield from found if reached else map(_lowered, found)
+        for rule in rules:
+            for finding in rule(part):
+                yield finding if reached else _lowered(finding)
 
 
-def _lowered(each: Finding) -> Finding:
-    return each if each.level is Level.WARNING else replace(each, level=Level.WARNING, text=f"{each.text}{NOBODY}")
+def _lowered(finding: Finding) -> Finding:
+    if finding.level is Level.WARNING:
+        return finding
+    return replace(finding, level=Level.WARNING, text=f"{finding.text}{NOBODY}")
 
 
 def _judged(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
@@ -234,12 +245,12 @@ def _judged(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
     }
 
 
-def _in_order(found: list[Finding]) -> list[Finding]:
+def _in_order(findings: list[Finding]) -> list[Finding]:
     """Sort the findings and remove duplicates. If one is both an error and a warning, keep the error.
 
     Duplicates arise because a kustomize base produces the same finding in each overlay that uses it.
     """
     unique: dict[tuple[object, ...], Finding] = {}
-    for each in sorted(dict.fromkeys(found), key=lambda each: each.level is Level.WARNING):
-        unique.setdefault((each.rule, each.place, each.object, each.text.removesuffix(NOBODY)), each)
-    return sorted(unique.values(), key=lambda each: (each.place, each.rule, each.text))
+    for finding in sorted(dict.fromkeys(findings), key=lambda finding: finding.level is Level.WARNING):
+        unique.setdefault((finding.rule, finding.place, finding.object, finding.text.removesuffix(NOBODY)), finding)
+    return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.text))

@@ -101,16 +101,17 @@ def _mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[Problem
     known = {key.lower(): inner for key, inner in shape.items()}
     for key, below in node.value.items():
         inner = known.get(key.lower())
+        field = f"{path}.{key}" if path else key
         if inner is None:
-            yield below.place, f"{path + '.' if path else ''}{key} is not a field of a kustomization"
+            yield below.place, f"{field} is not a field of a kustomization"
         else:
-            yield from _of(below, inner, f"{path + '.' if path else ''}{key}")
+            yield from _of(below, inner, field)
 
 
 def _fits(node: Node, shape: str) -> bool:
     value = node.value
     if shape == TEXTS:
-        return isinstance(value, dict) and all(isinstance(each.value, str | None) for each in value.values())
+        return isinstance(value, dict) and all(isinstance(child.value, str | None) for child in value.values())
     if shape == NUMBER:
         return isinstance(value, int) and not isinstance(value, bool)
     return isinstance(value, bool if shape == FLAG else str)

@@ -38,8 +38,8 @@ APPLIERS = {
 EVENT_SOURCE = Kind("EventSource", ARGO, "eventsources", ("v1alpha1",))
 SENSOR = Kind("Sensor", ARGO, "sensors", ("v1alpha1",))
 CLUSTER_CLASS = Kind("ClusterClass", CLUSTER.group, "clusterclasses", CLUSTER.versions)
-BOOTSTRAP_TEMPLATES = tuple(dict.fromkeys(each.bootstrap_template for each in registry.ADAPTERS))
-CONTROL_PLANE_TEMPLATES = {each.template.name: each.kind.name for each in registry.ADAPTERS}
+BOOTSTRAP_TEMPLATES = tuple(dict.fromkeys(adapter.bootstrap_template for adapter in registry.ADAPTERS))
+CONTROL_PLANE_TEMPLATES = {adapter.template.name: adapter.kind.name for adapter in registry.ADAPTERS}
 """Maps the kind of a ClusterClass's control-plane template to the kind of the control plane created from it."""
 
 HOSTS = {
@@ -57,7 +57,7 @@ JUDGED = (
     MACHINE_HEALTH_CHECK,
     *BOOTSTRAP_TEMPLATES,
     *registry.KINDS.values(),
-    *(each.template for each in registry.ADAPTERS),
+    *(adapter.template for adapter in registry.ADAPTERS),
     WORKFLOW_TEMPLATE_KIND,
     EVENT_SOURCE,
     SENSOR,
@@ -69,8 +69,8 @@ ANY_NAMESPACE = ""
 """The placeholder namespace of an object that specifies none. Its Application or Kustomization sets the real one."""
 
 
-def same_namespace(one: str, other: str) -> bool:
-    return one == other or ANY_NAMESPACE in (one, other)
+def same_namespace(namespace: str, other: str) -> bool:
+    return namespace == other or ANY_NAMESPACE in (namespace, other)
 
 
 Key = tuple[str, str, str, str]
@@ -130,8 +130,8 @@ class Object:
 
         For an unknown API version, return the adapter of the kind's preferred version.
         """
-        found = [each for each in registry.of_kind(self.kind) if self.is_a(each.kind)]
-        return (registry.of_version(self.kind, self.version) or found[0]) if found else None
+        adapters = [adapter for adapter in registry.of_kind(self.kind) if self.is_a(adapter.kind)]
+        return (registry.of_version(self.kind, self.version) or adapters[0]) if adapters else None
 
     @property
     def is_pool(self) -> bool:
@@ -186,10 +186,10 @@ class Object:
 
 def grouped(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
     """Group values by key, preserving their order."""
-    found: dict[K, list[T]] = {}
+    groups: dict[K, list[T]] = {}
     for key, value in pairs:
-        found.setdefault(key, []).append(value)
-    return found
+        groups.setdefault(key, []).append(value)
+    return groups
 
 
 def objects_in(document: Node) -> list[Object]:
@@ -197,5 +197,8 @@ def objects_in(document: Node) -> list[Object]:
     if not document.text("kind") or not document.text("apiVersion"):
         return []
     if document.text("kind").endswith("List") and document.at("items"):
-        return [found for item in document.items("items") for found in objects_in(item)]
+        objects = []
+        for item in document.items("items"):
+            objects += objects_in(item)
+        return objects
     return [Object(document)]

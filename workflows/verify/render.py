@@ -31,40 +31,39 @@ def rendered(report: "Report", form: Form, missing: str = "") -> str:
         return json.dumps(sarif(report, missing), indent=2)
     if form is Form.TABLE:
         return "\n".join(map(_block, report.findings))
-    return "\n".join([*map(_command, report.findings), *([_not_compared(report, missing)] if missing else [])])
+    commands = [_command(finding) for finding in report.findings]
+    if missing:
+        commands.append(_not_compared(report, missing))
+    return "\n".join(commands)
 
 
 def summary(report: "Report") -> str:
-    errors, warnings = report.count(Level.ERROR), report.count(Level.WARNING)
-    more = [
-        (report.unreached, f"{plural(report.unreached, 'object')} not applied"),
-        (report.left_out, f"{plural(report.left_out, 'file')} excluded"),
-        (report.elsewhere, f"{plural(report.elsewhere, 'finding')} in other files"),
-    ]
-    return ", ".join(
-        [
-            f"{plural(errors, 'error')}, {plural(warnings, 'warning')} in {_seen(report)}",
-            *(text for number, text in more if number),
-        ]
-    )
+    errors = report.count(Level.ERROR)
+    warnings = report.count(Level.WARNING)
+    parts = [f"{plural(errors, 'error')}, {plural(warnings, 'warning')} in {_seen(report)}"]
+    if report.unreached:
+        parts.append(f"{plural(report.unreached, 'object')} not applied")
+    if report.left_out:
+        parts.append(f"{plural(report.left_out, 'file')} excluded")
+    if report.elsewhere:
+        parts.append(f"{plural(report.elsewhere, 'finding')} in other files")
+    return ", ".join(parts)
 
 
 def _seen(report: "Report") -> str:
     return f"{plural(report.objects, 'object')} of {plural(report.files, 'file')}"
 
 
-def _block(each: Finding) -> str:
-    where = f"{printable(each.place.path)}:{each.place.line}"
-    return f"{SIGNS[each.level]} {where}  {each.rule}\n  {printable(each.sentence)}\n  next: {each.next}"
+def _block(finding: Finding) -> str:
+    where = f"{printable(finding.place.path)}:{finding.place.line}"
+    return f"{SIGNS[finding.level]} {where}  {finding.rule}\n  {printable(finding.sentence)}\n  next: {finding.next}"
 
 
-def _command(each: Finding) -> str:
+def _command(finding: Finding) -> str:
     """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
-    file, message = (
-        _escaped(_utf8(each.place.path), also=":,"),
-        _escaped(f"{printable(each.sentence)}. Next: {each.next}"),
-    )
-    return f"::{each.level} file={file},line={each.place.line},title={each.rule}::{message}"
+    file = _escaped(_utf8(finding.place.path), also=":,")
+    message = _escaped(f"{printable(finding.sentence)}. Next: {finding.next}")
+    return f"::{finding.level} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
 
 def _not_compared(report: "Report", missing: str) -> str:
@@ -85,15 +84,15 @@ def document(report: "Report") -> dict[str, Any]:
     return {
         "findings": [
             {
-                "rule": each.rule,
-                "level": str(each.level),
-                "file": _utf8(each.place.path),
-                "line": each.place.line,
-                "object": each.object,
-                "text": each.text,
-                "next": each.next,
+                "rule": finding.rule,
+                "level": str(finding.level),
+                "file": _utf8(finding.place.path),
+                "line": finding.place.line,
+                "object": finding.object,
+                "text": finding.text,
+                "next": finding.next,
             }
-            for each in report.findings
+            for finding in report.findings
         ],
         "errors": report.count(Level.ERROR),
         "warnings": report.count(Level.WARNING),
@@ -115,7 +114,7 @@ def sarif(report: "Report", missing: str = "") -> dict[str, Any]:
     if missing:
         text = f"changes were not verified: {missing}. Next: {report.fetch}"
         invocation["toolExecutionNotifications"] = [{"level": "error", "message": {"text": text}}]
-    results = [_result(each, names) for each in report.findings]
+    results = [_result(finding, names) for finding in report.findings]
     return {
         "$schema": SARIF_SCHEMA,
         "version": "2.1.0",
@@ -123,13 +122,13 @@ def sarif(report: "Report", missing: str = "") -> dict[str, Any]:
     }
 
 
-def _result(each: Finding, names: list[str]) -> dict[str, Any]:
-    uri = quote(os.fsencode(each.place.path))
-    location = {"artifactLocation": {"uri": uri}, "region": {"startLine": each.place.line}}
+def _result(finding: Finding, names: list[str]) -> dict[str, Any]:
+    uri = quote(os.fsencode(finding.place.path))
+    location = {"artifactLocation": {"uri": uri}, "region": {"startLine": finding.place.line}}
     return {
-        "ruleId": each.rule,
-        "ruleIndex": names.index(each.rule),
-        "level": str(each.level),
-        "message": {"text": f"{each.sentence}. Next: {each.next}"},
+        "ruleId": finding.rule,
+        "ruleIndex": names.index(finding.rule),
+        "level": str(finding.level),
+        "message": {"text": f"{finding.sentence}. Next: {finding.next}"},
         "locations": [{"physicalLocation": location}],
     }

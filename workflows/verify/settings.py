@@ -40,10 +40,12 @@ def settings(files: Files, folder: str) -> Settings:
 def _settings(content: Node, path: str) -> Settings:
     if not isinstance(content.value, dict):
         raise BadSettings(f"{path}: is not a mapping, expected `exclude: [samples]`")
+    paths = {}
     for key, node in content.value.items():
         if key not in KEYS:
             near = did_you_mean(key, KEYS)
             raise BadSettings(f"{path}:{node.place.line}: {key} is unknown, expected {' or '.join(KEYS)}{near}")
-        if not node.items() or not all(isinstance(each.value, str) and each.value for each in node.items()):
+        if not node.items() or not all(isinstance(item.value, str) and item.value for item in node.items()):
             raise BadSettings(f"{path}:{node.place.line}: {key} is not a list of paths, like [{EXAMPLES[key]}]")
-    return Settings(**{key: tuple(each.text() for each in node.items()) for key, node in content.value.items()})
+        paths[key] = tuple(item.text() for item in node.items())
+    return Settings(**paths)

@@ -51,7 +51,10 @@ class Sources:
         return self._read[path]
 
     def objects(self, path: str) -> list[Object]:
-        return [item for document in self.documents(path) or [] for item in objects_in(document)]
+        objects = []
+        for document in self.documents(path) or []:
+            objects += objects_in(document)
+        return objects
 
     def text(self, path: str) -> str | None:
         """Return the raw text of any file: "" if it is unreadable, None if it does not exist."""
@@ -96,22 +99,22 @@ class Sources:
 
         kustomize itself fails if there are several, or if the content is not a mapping.
         """
-        found = {}
+        by_path = {}
         for path in (os.path.normpath(f"{folder}/{name}") for name in FILE_NAMES):
             read = self.documents(path)
             if read is None or path in self.problems:
                 continue
             content = read[0] if read else Node({}, Place(path, 1))
             if not content.text("apiVersion").startswith(FLUX):
-                found[path] = kustomization_form.normal(content)
-        return found
+                by_path[path] = kustomization_form.normal(content)
+        return by_path
 
     def _parsed(self, path: str) -> list[Node] | None:
         if self._known is not None and self._is_same(path):
-            found = self._known.documents(path)
+            parsed = self._known.documents(path)
             if path in self._known.problems:
                 self.problems[path] = self._known.problems[path]
-            return found
+            return parsed
         try:
             text = self.files.text(path)
         except Unreadable as error:
@@ -121,20 +124,20 @@ class Sources:
         return None if text is None else self._noted(*self._all(text, path, 0))
 
     def _all(self, text: str, path: str, before: int) -> tuple[list[Node], Broken | None]:
-        found: list[Node] = []
+        parsed: list[Node] = []
         try:
-            found.extend(documents(text, path, before, self._budget))
+            parsed.extend(documents(text, path, before, self._budget))
         except NotYaml as error:
             number = error.place.line - before - 1
             template = any(map(TO_FILL_IN.search, text.split("\n")[number : number + 1]))
-            return found, Broken(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)
+            return parsed, Broken(error.place, f"is not YAML: {error}", Level.WARNING if template else Level.ERROR)
         except RecursionError:
-            return found, Broken(Place(path, before + 1), f"is nested too deeply, at most {LEVELS} levels are read")
-        return found, None
+            return parsed, Broken(Place(path, before + 1), f"is nested too deeply, at most {LEVELS} levels are read")
+        return parsed, None
 
-    def _noted(self, found: list[Node], broken: Broken | None) -> list[Node]:
+    def _noted(self, parsed: list[Node], broken: Broken | None) -> list[Node]:
         if broken:
             place, text, level = broken
             not_yaml = finding("not-yaml", place.path, place, f"{text}; nothing after it is verified")
             self.problems.setdefault(place.path, []).append(replace(not_yaml, level=level))
-        return found
+        return parsed

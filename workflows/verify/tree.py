@@ -62,7 +62,7 @@ class Pair:
         return consequences(self.now[1], self.was[1]) if self.now[1].is_pool else []
 
     def paths(self, *effects: Effect) -> list[Path]:
-        return [each.path for each in self.consequences if each.effect in effects]
+        return [consequence.path for consequence in self.consequences if consequence.effect in effects]
 
 
 @dataclass
@@ -104,7 +104,7 @@ class Tree:
     @cached_property
     def written(self) -> list[Object]:
         """Return all objects as written in their files, before any build."""
-        return [item for document in self.documents for item in objects_in(document)]
+        return list(chain.from_iterable(map(objects_in, self.documents)))
 
     @cached_property
     def entries(self) -> dict[str, list[Entry]]:
@@ -118,14 +118,14 @@ class Tree:
 
         An object that several of them apply appears once for each.
         """
-        return [(applier, item) for applier in self.appliers for item in applier.objects]
+        return _applied_by(self.appliers)
 
     @cached_property
     def judged(self) -> list[Applied]:
         """Return the objects being checked, each paired with the Application, Kustomization or
         folder that applies it.
         """
-        return [(applier, item) for applier in self.subjects for item in applier.objects]
+        return _applied_by(self.subjects)
 
     def meant(self, applier: Applier, name: str, means: Callable[[Object], bool]) -> list[Applied]:
         """Return the objects that a reference to `name` may point to. The filter `means` limits the candidates.
@@ -152,8 +152,8 @@ class Tree:
 
     def _visible(self, by: Callable[[Object], str], reached: bool) -> dict[str, list[Applied]]:
         if (by, reached) not in self._groups:
-            visible = (each for each in self.applied if each[0].reached or not reached)
-            self._groups[by, reached] = grouped((by(each[1]), each) for each in visible)
+            visible = [(applier, item) for applier, item in self.applied if applier.reached or not reached]
+            self._groups[by, reached] = grouped((by(item), (applier, item)) for applier, item in visible)
         return self._groups[by, reached]
 
     def is_substituted(self, item: Object) -> bool:
@@ -170,7 +170,7 @@ class Tree:
     @cached_property
     def used(self) -> set[str]:
         """Return the files that are read to build any Application, Kustomization, HelmRelease or plain folder."""
-        return {path for applier in self.appliers for path in applier.files}
+        return set(chain.from_iterable(applier.files for applier in self.appliers))
 
     @cached_property
     def used_behind_links(self) -> set[str]:
@@ -182,7 +182,8 @@ class Tree:
         With `reached=True` they check the manifests that Argo CD or Flux applies. With `reached=False` they check all
         others.
         """
-        return replace(self, subjects=[each for each in self.appliers if each.reached is reached], reached=reached)
+        subjects = [applier for applier in self.appliers if applier.reached is reached]
+        return replace(self, subjects=subjects, reached=reached)
 
     def governed(self, path: str) -> bool:
         """Return whether the file's folder or one of its parents has a kustomization.
@@ -208,7 +209,9 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
     templates = {path for path in files if charts.is_template(path)}
     files = [path for path in files if path not in templates]
     paths = sources.manifests(files)
-    documents = [each for path in paths for each in sources.documents(path) or []]
+    documents = []
+    for path in paths:
+        documents += sources.documents(path) or []
     kustomized = _kustomized(sources, paths)
     tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
     restricted = not any(UNRESTRICTED in str(node.value) for node in settings_of(documents, OPTIONS))
@@ -235,9 +238,9 @@ def brings_appliers(tree: Tree) -> bool:
 
     Helm charts that were not rendered, and the Flux operator's ResourceSets, can create them.
     """
-    texts = (tree.sources.text(path) or "" for path in (() if tree.charts.renders else tree.templates))
-    sets = (json.dumps(item.plain) for item in tree.written if item.kind == "ResourceSet")
-    return any(map(BRINGS.search, chain(sets, texts)))
+    if any(item.kind == "ResourceSet" and BRINGS.search(json.dumps(item.plain)) for item in tree.written):
+        return True
+    return not tree.charts.renders and any(BRINGS.search(tree.sources.text(path) or "") for path in tree.templates)
 
 
 def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
@@ -265,6 +268,13 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
         yield Applier("charts", engine, builds, reached=not are_all_known)
 
 
+def _applied_by(appliers: list[Applier]) -> list[Applied]:
+    applied = []
+    for applier in appliers:
+        applied += [(applier, item) for item in applier.objects]
+    return applied
+
+
 def _objects_of(appliers: list[Applier]) -> Iterator[Object]:
     for applier in appliers:
         yield from applier.objects
@@ -278,22 +288,21 @@ def _unreferenced(
     used_folders = set()
     for applier in named:
         used_files |= applier.files
-        for build in applier.builds:
-            used_folders |= build.folders
+        used_folders |= applier.kustomized
     unused_roots = [folder for folder in roots if folder not in used_folders]
     unused_files = [path for path in loose if path not in used_files]
     return unnamed(context, unused_roots, unused_files, tree.folder)
 
 
 def _has_only_flux(tree: Tree) -> bool:
-    of_argo_cd = (each.kind.startswith("Application") and each.group == ARGO for each in tree.written)
-    has_flux = any(".fluxcd." in f".{each.group}" for each in tree.written)
-    return has_flux and not any(of_argo_cd) and not any(each.annotation(SYNC_WAVE) for each in tree.written)
+    of_argo_cd = (item.kind.startswith("Application") and item.group == ARGO for item in tree.written)
+    has_flux = any(".fluxcd." in f".{item.group}" for item in tree.written)
+    return has_flux and not any(of_argo_cd) and not any(item.annotation(SYNC_WAVE) for item in tree.written)
 
 
 def _makes_objects(tree: Tree, chart: str) -> bool:
     about = tree.sources.documents(os.path.normpath(f"{chart}/Chart.yaml")) or []
-    return all(each.text("type") != "library" for each in about)
+    return all(document.text("type") != "library" for document in about)
 
 
 def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
@@ -305,11 +314,11 @@ def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
     Each clusterctl template in the folder is yielded separately, and never counts as deployed.
     """
     build = applier.builds[0]
-    open_ = [item for item in build.objects if PLACEHOLDER in item.name]
-    templates = {item.path for item in open_ if applier.label.startswith("folder")}
+    unfilled = [item for item in build.objects if PLACEHOLDER in item.name]
+    templates = {item.path for item in unfilled if applier.label.startswith("folder")}
     if not templates:
-        begins = bool(build.folders) and any(map(arrivals.is_applier, build.objects))  # applied by hand, once
-        yield replace(applier, reached=begins or not known)
+        bootstraps = bool(build.folders) and any(map(arrivals.is_applier, build.objects))  # applied by hand, once
+        yield replace(applier, reached=bootstraps or not known)
         return
     kept = [item for item in build.objects if item.path not in templates]
     yield replace(applier, builds=[replace(build, objects=kept, files=build.files - templates)], reached=not known)
@@ -340,5 +349,7 @@ def is_component(sources: Sources, folder: str) -> bool:
 def _roots(tree: Tree, context: Context) -> list[str]:
     """Return the folders of the kustomizations that no other kustomization includes."""
     whole = sorted(folder for folder in tree.kustomized if not is_component(tree.sources, folder))
-    parts = {part for folder in whole for part in context.builder.own(folder).folders if part != folder}
+    parts = set()
+    for folder in whole:
+        parts |= context.builder.own(folder).folders - {folder}
     return [folder for folder in whole if folder not in parts]  # a cycle yields its first folder
