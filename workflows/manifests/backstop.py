@@ -151,11 +151,13 @@ def _inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) ->
     namespaces = list(dict.fromkeys(cluster.namespace for cluster in clusters)) or [site.argo.namespace]
     kinds = [f"{cluster.namespace}/{adapter.kind}" for cluster in clusters if (adapter := site.adapter_of(cluster))]
     is_all_talos = set(kinds) == {f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in namespaces}
+    # A step sees all control planes of its namespaces, including those of other steps.
+    untriggered = [cluster for cluster in site.clusters if cluster.namespace in namespaces and not cluster.trigger]
     values = {
         "namespaces": ",".join(namespaces),
         "controlPlanes": "" if is_all_talos else ",".join(dict.fromkeys(kinds)) or NO_CONTROL_PLANES,
         "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
-        "skipClusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters if not cluster.trigger),
+        "skipClusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in untriggered),
         "starts": site.backstop if isinstance(site.backstop, str) else BackstopStarts.LOST_EVENTS.value,
         "pingSecret": ping_secret,
         "workflowNamespace": "{{workflow.namespace}}",

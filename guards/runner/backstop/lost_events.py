@@ -44,12 +44,15 @@ def _namespace(
     for generation in found:
         if isinstance(generation, Malformed):
             yield failed("unreadable", generation)
-        # Any other Cluster is left to another step, or the config file does not list it.
-        elif (
-            not (parameters.clusters and generation.cluster)
-            or f"{namespace}/{generation.cluster}" in parameters.clusters
-        ):
+        elif _is_of_this_step(parameters, generation) or judge(generation, False, clock.now()).need is Need.START:
             yield _one(cluster, clock, parameters, generation)
+
+
+def _is_of_this_step(parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
+    """Any other Cluster costs a request only after a recent change. It may be unlisted, and so have no other step."""
+    if not (parameters.clusters and generation.cluster):
+        return True
+    return f"{generation.namespace}/{generation.cluster}" in parameters.clusters
 
 
 def _one(

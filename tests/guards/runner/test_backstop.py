@@ -281,3 +281,10 @@ def test_cluster_without_a_trigger_gets_no_run_but_its_namesake_elsewhere_does(a
     accept(api, "capi-cp-2b1c5f0e-g7")
     assert (poll(skip_clusters="default/homelab").exit, api.posts()) == (Exit.DONE, [])
     assert (poll(skip_clusters="lab/homelab").exit, len(api.posts())) == (Exit.DONE, 1)
+
+
+def test_lost_event_of_an_unlisted_cluster_still_starts_its_run(api: FakeApi, poll: Resync) -> None:
+    serve(api, control_plane("cp"))
+    accept(api, "capi-cp-2b1c5f0e-g7")
+    poll(clusters="default/listed")
+    assert [run["metadata"]["name"] for run in api.posts()] == ["capi-cp-2b1c5f0e-g7"]

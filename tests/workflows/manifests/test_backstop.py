@@ -138,3 +138,13 @@ def test_fleet_pings_last_and_only_if_every_step_agrees(count: int, is_split: bo
         clusters += names
     assert clusters == [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters]
     assert (inputs_of(called(ping))["pingSecret"], secrets_of(called(ping))) == ("ping", {"ping"})
+
+
+def test_every_step_skips_an_untriggered_cluster_of_its_namespace() -> None:
+    config = fleet(101, spread=False)
+    config["clusters"][0]["trigger"] = False
+    site = Site.model_validate(config)
+    untriggered = f"{site.clusters[0].namespace}/{site.clusters[0].name}"
+    first, *others = (step for step in workflow_template(site)["spec"]["templates"] if "script" in step)
+    assert inputs_of(first)["skipClusters"] == untriggered
+    assert {inputs_of(step)["skipClusters"] for step in others} == {untriggered}
