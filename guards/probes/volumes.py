@@ -215,7 +215,7 @@ def _single_claims(context: Context) -> Mapping[str | None, list[LastCopy]]:
     last = []
     for bound in result.local_outside(context.once(_questions), policy):
         for node in sorted(bound.nodes):
-            text, fixes = advice.local_cause(bound, node), advice.local_answers(bound)
+            text, fixes = advice.local_cause(bound, node), advice.local_answers(bound, policy)
             last.append(LastCopy(node, bound.volume.claim, text, fixes, "local-volume"))
     return _by_node(last)
 

@@ -56,12 +56,16 @@ def local_cause(bound: BoundVolume, node: str) -> str:
     return f"claim {bound.volume.claim} {place} Node {node}, and no storage entry covers it"
 
 
-def local_answers(bound: BoundVolume) -> tuple[Remedy, ...]:
+def local_answers(bound: BoundVolume, policy: Policy) -> tuple[Remedy, ...]:
     claim = bound.volume.claim
     fix = safe(f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)")
+    remedies = [fix]
     if bound.can_be_external:
-        return fix, _external((bound.backend.driver, bound.volume.storage_class))
-    return (fix,)
+        remedies.append(_external((bound.backend.driver, bound.volume.storage_class)))
+    if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
+        copies = "the application's own copies of every claim of its class"
+        remedies.append(safe(f"if your check NAME waits for {copies}, {_add(bound.its_class, 'check: NAME')}"))
+    return tuple(remedies)
 
 
 def _can_be_external(question: Question) -> bool:

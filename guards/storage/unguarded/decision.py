@@ -184,7 +184,8 @@ def _escapes_the_check(bound: BoundVolume, declaration: Declaration | None) -> b
     """A single replica is healthy until it is wiped. Only a line for its class says that the application has copies."""
     if declaration is None or not declaration.check:
         return False
-    return declaration.storage_class is None and bound.volume.source.has_one_replica
+    has_one_replica = bound.volume.source.has_one_replica or bound.backend.never_replicates
+    return declaration.storage_class is None and has_one_replica
 
 
 def _selector(bound: BoundVolume) -> Selector:

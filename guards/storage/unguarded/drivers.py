@@ -19,9 +19,10 @@ _REPLICATING = frozenset({
     "io.openebs.csi-mayastor", "cstor.csi.openebs.io", "jiva.csi.openebs.io", "pxd.portworx.com", "portworxVolume",
     "csi.storageos.com", "storageos", "lvm.hwameistor.io", "replicated.csi.storage.deckhouse.io", "robin",
 })  # fmt: skip
-_ON_THE_MACHINES = _REPLICATING | frozenset({
+_NODE_LOCAL = frozenset({
     "topolvm.io", "topolvm.cybozu.com", "local.csi.openebs.io", "zfs.csi.openebs.io", "directpv-min-io",
 })  # fmt: skip
+_PATHS = frozenset({"local", "hostPath"})
 _EITHER = frozenset({"pxd.portworx.com", "portworxVolume"})
 """These replicate over the machines' disks, or attach the volumes of an appliance."""
 _CEPH = re.compile(r"(?:(.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
@@ -55,11 +56,15 @@ class Backend:
         """Whether it is known to spread data over several machines."""
         return self.kind is not None or self.driver in _REPLICATING
 
+    @property
+    def never_replicates(self) -> bool:
+        return self.driver in _NODE_LOCAL or self.driver in _PATHS
+
     def can_be_external(self, *, is_pinned: bool = False) -> bool:
         """An affinity for one Node proves little, because a zone or a hypervisor may have only that Node."""
         if self.kind is StorageKind.LINSTOR:
             return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
-        if self.driver in ("local", "hostPath"):
+        if self.driver in _PATHS:
             return False
         return self.place is not Place.MACHINES or self.kind is StorageKind.ROOK or self.driver in _EITHER
 
@@ -97,7 +102,7 @@ def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backen
         return _ceph(source, match[1] or "", cephs)
     if driver in (NFS, "nfs.csi.k8s.io"):
         return _nfs(source, node_addresses)
-    if driver in _ON_THE_MACHINES:
+    if driver in _REPLICATING or driver in _NODE_LOCAL:
         return Backend(driver, Place.MACHINES)
     return Backend(driver, Place.EXTERNAL if driver in EXTERNAL_DRIVERS else Place.UNKNOWN)
 

@@ -228,3 +228,13 @@ def test_class_with_a_local_volume_is_not_offered_the_external_line(world, sourc
     world.claim("a", csi("csi.example.org") | FAST | on("node-w-1"))
     world.claim("b", source | FAST)
     assert "external" not in advice(**ALL)
+
+
+@pytest.mark.parametrize(("driver", "source"), [("topolvm.io", csi("topolvm.io")), ("local", LOCAL)])
+def test_check_for_a_driver_that_never_replicates_releases_no_machine(world, driver, source):
+    world.claim("data", source | FAST | on("node-w-1"))
+    of_driver = Declaration(driver, check="copies")
+    assert waits(of_driver, **CHECKED, **ALL) == ["local-volume/db/data"]
+    text = advice(of_driver, **CHECKED, **ALL)
+    assert waits(of_driver, printed(text.replace("NAME", "copies"), "check"), **CHECKED, **ALL) == []
+    assert waits(of_driver, waive=last_waiver(text), **CHECKED, **ALL) == []
