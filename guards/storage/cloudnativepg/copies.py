@@ -5,12 +5,13 @@ from guards.shared.storage import Entry
 from guards.storage.cloudnativepg.holds import blocked_drains, last_copies, lifted_budgets, shortages
 from guards.storage.cloudnativepg.objects import read_state
 from guards.storage.copies import Copies
-from guards.storage.volumes import NODE, local_volumes, read_node
+from guards.storage.unguarded.reading import volumes_on_disks
+from guards.storage.volumes import NODE, read_node
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
     nodes = reader.list(NODE, "", "", read_node)
-    volumes = local_volumes(reader, nodes)
+    volumes = volumes_on_disks(reader, nodes)
     state = read_state(reader, entry.namespace, nodes)
     covered = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
     last = (*last_copies(state, volumes), *blocked_drains(state, volumes))

@@ -15,7 +15,8 @@ from guards.storage.cloudnativepg import rules, successor
 from guards.storage.cloudnativepg.model import Part, Recorded, State
 from guards.storage.cloudnativepg.objects import JOB, parts, read_state
 from guards.storage.steps import Action, Call, Record, Refused
-from guards.storage.volumes import NODE, POD, VOLUME, Volume, local_volumes, read_node, read_volume
+from guards.storage.unguarded.reading import volumes_on_disks
+from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_node, read_volume
 
 _RECORDED = TypeAdapter(list[Recorded])
 _POLL_SECONDS, _POLLS = 2, 8
@@ -26,7 +27,7 @@ The wait for a silent Node must leave time to act on the evidence about the othe
 
 
 def record(call: Call) -> Record:
-    volumes = local_volumes(call.reader)
+    volumes = volumes_on_disks(call.reader)
     instances = rules.instances_on(call.values["node"], _state(call), volumes)
     if not instances:
         return {}

@@ -1,6 +1,6 @@
 """Read what the decision needs from a workload cluster."""
 
-from collections.abc import Set
+from collections.abc import Collection, Set
 from dataclasses import dataclass, replace
 
 from guards.kube.api.client import Client
@@ -12,7 +12,18 @@ from guards.storage.unguarded.decision import BoundVolume, Policy, Unguarded, un
 from guards.storage.unguarded.drivers import Backend, Cephs, Place, backend_of, is_ceph
 from guards.storage.unguarded.signs import systems_on_the_machines
 from guards.storage.unguarded.systems import system_questions
-from guards.storage.volumes import NODE, POD, VOLUME, ephemeral_claims, nodes_by_volume, read_node, read_volume
+from guards.storage.volumes import (
+    NODE,
+    POD,
+    VOLUME,
+    LocalVolume,
+    Node,
+    ephemeral_claims,
+    local_volumes,
+    nodes_by_volume,
+    read_node,
+    read_volume,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +50,15 @@ def read_inventory(reader: Client, policy: Policy, covered: Set[str] = frozenset
         return Inventory([], [])  # this saves the list of all claims
     ephemeral = ephemeral_claims(reader)
     return Inventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
+
+
+def volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
+    """Return `local_volumes` without those of an external Ceph, whose zone may have one Node. Raises KubeError."""
+    pinned = local_volumes(reader, nodes)
+    if not any(is_ceph(local.volume.source) for local in pinned):
+        return pinned
+    cephs = _cephs(reader)
+    return [local for local in pinned if backend_of(local.volume.source, set(), cephs).place is not Place.EXTERNAL]
 
 
 def _bound_volumes(reader: Client) -> list[BoundVolume]:

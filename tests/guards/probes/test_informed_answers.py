@@ -1,6 +1,7 @@
 """An answer about volumes gives up only what the user has seen, and covers only what it can guard."""
 
 import re
+from dataclasses import replace
 
 import pytest
 import yaml
@@ -11,7 +12,10 @@ from guards.shared.preconditions import valid_waiver
 from guards.shared.sentences import advised
 from guards.shared.storage import Disks, Entry, StorageKind
 from guards.shared.volumes import Data, Declaration
-from guards.shared.workload_access import LOCAL_VOLUMES
+from guards.shared.workload_access import EXTERNAL_CEPHS, LOCAL_VOLUMES
+from guards.storage.cloudnativepg.profile import profile
+from guards.storage.cloudnativepg.steps import record
+from guards.storage.copies import copies_of
 from guards.storage.unguarded.advice import answers, cause
 from guards.storage.unguarded.decision import Policy
 from guards.storage.unguarded.reading import read_unguarded
@@ -33,7 +37,8 @@ from tests.guards.probes.test_unguarded import world as world
 from tests.guards.probes.test_volumes import held
 from tests.support.connect.volumes import printed_lines
 from tests.support.gate.polls import OLD
-from tests.support.storage.cloudnativepg import Account, on
+from tests.support.storage.cloudnativepg import WIPED, Account, on
+from tests.support.storage.wipes import lost
 
 FAST, CHECKED = {"storageClassName": "fast"}, {"checks": encode([check()])}
 SINGLE = csi(LONGHORN, numberOfReplicas="1") | FAST
@@ -238,3 +243,18 @@ def test_check_for_a_driver_that_never_replicates_releases_no_machine(world, dri
     text = advice(of_driver, **CHECKED, **ALL)
     assert waits(of_driver, printed(text.replace("NAME", "copies"), "check"), **CHECKED, **ALL) == []
     assert waits(of_driver, waive=last_waiver(text), **CHECKED, **ALL) == []
+
+
+@pytest.mark.parametrize(
+    ("is_external", "grants", "is_local"),
+    [(True, EXTERNAL_CEPHS, False), (False, EXTERNAL_CEPHS, True), (True, (), True)],
+)
+def test_database_on_a_ceph_that_is_known_to_be_external_is_not_local(world, is_external, grants, is_local):
+    world.add("cephclusters", "far", "far", spec={"external": {"enable": is_external}})
+    world.cluster("node-w-1")
+    for claim in ("pg-1", "pg-1-wal"):
+        world.claim(claim, csi(ROOK, clusterID="far") | on("node-w-1"), world.owned("pg-1"))
+    reader = world.account((*profile(WIPED).reads, *grants))
+    assert bool(record(replace(world.call("node-w-1"), reader=reader))) is is_local
+    assert bool(copies_of(WIPED, reader).last) is is_local
+    assert bool(lost(WIPED, reader, "node-w-1")) is is_local
