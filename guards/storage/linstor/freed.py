@@ -49,8 +49,13 @@ def _has_the_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
 
 def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
     """Return whether a replica that stays is dead. One that is only synchronising is not."""
-    staying = [disk for disk in volume.disks if disk.node.name not in wipe.leaving]
-    return any(not disk.node.is_live or "Diskless" in disk.disk_states for disk in staying)
+    for disk in volume.disks:
+        if disk.node.name in wipe.leaving:
+            continue
+        usable_pools = {pool.name for pool in disk.node.pools.values() if pool.usable}
+        if not disk.node.is_live or "Diskless" in disk.disk_states or disk.pools - usable_pools:
+            return True
+    return False
 
 
 def _is_new(replica: Replica, wipe: Wipe) -> bool:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.storage.linstor import Replica, diskless
+from tests.support.storage.linstor import ERROR, Replica, diskless
 from tests.support.storage.linstor_api import WIPED
 from tests.support.storage.wipes import DEPARTED_AT, lost
 
@@ -67,3 +67,12 @@ def test_snapshot_needs_another_working_node(linstor, client):
     linstor.leave("a")
     linstor.fail("c")
     assert lost(WIPED, client, "a") == ["pvc-db/last"]
+
+
+def test_thin_replica_of_unknown_age_does_not_count_beside_a_failed_pool(linstor, client):
+    linstor.require_tls()
+    linstor.leave("a")
+    linstor.nodes["c"].pools["data"].kind = "LVM_THIN"
+    linstor.volumes["db"].replicas |= {"b": Replica([None]), "c": Replica()}
+    linstor.nodes["b"].pools["data"].reports.append(ERROR)
+    assert lost(WIPED, client, "a") == ["apps/db"]
