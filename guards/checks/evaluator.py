@@ -52,7 +52,7 @@ class Evaluator:
         from guards.checks.linstor import health, reading
 
         with self._workload.session(source.secret, self.timeout) as client:
-            return health.evaluate(reading.read_state(client, source.linstor_namespace))
+            return health.evaluate(reading.read_state(client, source.linstor_namespace), source.may_be_missing)
 
     def _objects(self, source: ObjectCheck) -> Outcome:
         expression = self._expression = self._expression or Expression(source.expression)

@@ -72,6 +72,15 @@ class LinstorCheck:
     linstor_namespace: str
     secret: str
     """The name of the Secret with the workload cluster's kubeconfig."""
+    may_be_missing: str = ""
+    """The volumes of which LINSTOR need not report any replica, as patterns with commas between them."""
+
+
+MISSING_VOLUME = "storage-setup/linstor/missing/"
+"""The start of the waivers that set `may_be_missing`.
+
+No wider waiver does. Whoever gives up single replicas relies on the check to pause the rollout after each loss.
+"""
 
 
 @dataclass(frozen=True, slots=True)

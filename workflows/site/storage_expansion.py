@@ -1,9 +1,9 @@
 """What the `storage` entries add to a cluster's checks, hooks and waivers."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from guards.shared.check_specs import Check
+from guards.shared.check_specs import MISSING_VOLUME, Check, LinstorCheck
 from guards.shared.hooks import Phase
 from guards.shared.storage import Entry, StorageKind
 from guards.storage.profile import TIME_TO_END, patience, profile_of
@@ -46,7 +46,18 @@ def checks_in(entry: Entry) -> tuple[Check, ...]:
 
 
 def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
-    return tuple(check for entry in entries_of(site, cluster) for check in checks_in(entry))
+    waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
+    checks: list[Check] = []
+    for entry in entries_of(site, cluster):
+        checks += (_with_waivers(check, waivers) for check in checks_in(entry))
+    return tuple(checks)
+
+
+def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
+    if not isinstance(check.source, LinstorCheck):
+        return check
+    patterns = [waiver.removeprefix(MISSING_VOLUME) for waiver in waivers if waiver.startswith(MISSING_VOLUME)]
+    return replace(check, source=replace(check.source, may_be_missing=",".join(patterns)))
 
 
 def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:

@@ -1,5 +1,6 @@
 """The health check of a `linstor` entry: every volume has its wanted copies, and they are connected. No I/O."""
 
+from fnmatch import fnmatchcase
 from itertools import combinations
 
 from guards.checks.linstor.state import Node, State, Volume
@@ -7,11 +8,15 @@ from guards.checks.outcome import SHOWN, Outcome
 from guards.checks.outcome import State as Result
 
 
-def evaluate(state: State) -> Outcome:
-    problems = [problem for problem in map(volume_problem, state.volumes) if problem]
+def evaluate(state: State, may_be_missing: str = "") -> Outcome:
+    volumes = []
+    for volume in state.volumes:
+        if volume.replicas or not any(fnmatchcase(volume.name, pattern) for pattern in may_be_missing.split(",")):
+            volumes.append(volume)
+    problems = [problem for problem in map(volume_problem, volumes) if problem]
     problems += [problem for problem in map(_node_problem, state.nodes.values()) if problem]
     if not problems:
-        return Outcome(Result.PASSING, f"all {len(state.volumes)} LINSTOR volumes have their copies")
+        return Outcome(Result.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
     more = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
     return Outcome(Result.FAILING, "; ".join(problems[:SHOWN]) + more)
 

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 from guards.checks.linstor.controller import EVACUATION_ACTION, SnapshotRow
 from guards.checks.linstor.state import Replica, State, Volume
+from guards.shared.check_specs import MISSING_VOLUME
 from guards.shared.remedies import Remedy, Step, inspection, safe
 from guards.storage.copies import LastCopy
 
@@ -128,6 +129,8 @@ def _unknown_place(state: State, volume: Volume) -> Iterator[LastCopy]:
     """LINSTOR omits what it denies access to, so the data may be on any node with disks."""
     text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
     fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
+    waivers = f"last-copy/{volume.name} and {MISSING_VOLUME}{volume.name}"
+    waive = Remedy(f"if {volume} may be lost but its PersistentVolume must stay, add {waivers} to preconditions.waive")
     for node in state.nodes.values():
         if node.pools:
-            yield LastCopy(node.name, volume.name, text, (look_at(state, volume), fix))
+            yield LastCopy(node.name, volume.name, text, (look_at(state, volume), fix, waive))

@@ -15,6 +15,7 @@ from guards.storage.profile import profile_of
 from tests.support.checks.sources import TLS, kubeconfig
 from tests.support.storage.linstor import ERROR, SECRET
 from tests.support.storage.linstor_api import KEPT, PROXY, WIPED, LinstorApi
+from workflows import Site
 from workflows.connect.admin import why_admin
 
 pytestmark = pytest.mark.thorough
@@ -101,3 +102,27 @@ def test_exported_check_passes_fails_and_is_unknown_through_the_read_only_kubeco
         assert evaluate().state is State.FAILING
         api.replies["GET", f"{PROXY}/v1/nodes"] = 503, SECRET
         assert evaluate().state is State.UNKNOWN
+
+
+def test_only_its_own_waiver_lets_the_check_pass_without_a_volume(linstor, client):
+    def state_with(*waivers: str) -> State:
+        kinds = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
+        config = {
+            "image": {"name": "example.org/guards", "tag": "1"},
+            "enforce": True,
+            "storage": [{"kind": "linstor", "disks": "wiped"}],
+            "clusters": [{"name": "homelab", "infrastructure": kinds, "preconditions": {"waive": list(waivers)}}],
+        }
+        (check,) = decode(Site.model_validate(config).parameters_of("default", "homelab")["checks"])
+        with closing(LinstorApi(linstor, TLS)) as api:
+            unused = Connection("management", "", lambda: Endpoint(""))
+            return Evaluator(check, "default", "homelab", unused, lambda *_: kubeconfig(api.url))().state
+
+    linstor.require_tls()
+    linstor.volume("x", place_count=2)
+    waiver = "storage-setup/linstor/missing/apps/x"
+    assert waiver in copies_of(WIPED, client).last[0].remedies[-1].text
+    assert state_with(waiver) is State.PASSING
+    assert state_with("last-copy", "storage-setup", f"{waiver}2") is State.FAILING
+    linstor.leave("a")
+    assert state_with("storage-setup/linstor/missing/*") is State.FAILING
