@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from guards.core.freed import DataRisk, FreedHost, HostStage
 from guards.core.gate import commands
-from guards.core.hosts.last_copies import data_risks, is_expendable, needs_storage_read
+from guards.core.hosts.last_copies import data_risks, heartbeat_risks, is_expendable, needs_storage_read
 from guards.core.hosts.reboots import RESEND_AFTER, why_by_hand
 from guards.core.hosts.tracking import is_any_host_awaited, is_needed, left_hosts
 from guards.core.poll import Poll, age
@@ -55,6 +55,11 @@ def _risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     return data_risks(poll, host) if still_runs and is_needed(poll, host) else ()
 
 
+def _silent_peers(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+    """Return the missing heartbeats, if they are what has withheld the run's reboot."""
+    return heartbeat_risks(poll, host) if host.stage is HostStage.RELEASED and host.obstacle else ()
+
+
 def _is_awaited(poll: Poll, host: FreedHost) -> bool:
     return is_needed(poll, host) and is_any_host_awaited(poll)
 
@@ -94,7 +99,7 @@ def _problem(poll: Poll, host: FreedHost) -> str:
         if needs_storage_read(poll, host) and host.storage_risks is None and waited < RESEND_AFTER:
             return ""  # nobody is asked to wipe it before the run has looked at the data
         return f"is free and has no BMC, so it must be rebooted by hand ({reason})"
-    if host.obstacle and waited >= RESEND_AFTER:
+    if host.obstacle and (waited >= RESEND_AFTER or _silent_peers(poll, host)):
         return f"has no BMC, and the run cannot reboot it: {host.obstacle}"
     return ""
 
@@ -122,7 +127,7 @@ def _remedies(poll: Poll, host: FreedHost) -> tuple[Remedy, ...]:
 
 def _for_the_data(poll: Poll, host: FreedHost) -> list[Remedy]:
     """Return how to end the risks to the data, and how to accept them."""
-    risks = _risks(poll, host)
+    risks = _risks(poll, host) or _silent_peers(poll, host)
     if not risks:
         return []
     remedies = [remedy for risk in risks for remedy in risk.remedies]

@@ -11,7 +11,7 @@ from guards.core.hosts.tracking import is_needed, left_hosts, replacement_of
 from guards.core.poll import Poll
 from guards.core.wording import few
 from guards.shared.preconditions import is_waived
-from guards.shared.remedies import safe
+from guards.shared.remedies import Risk, safe
 
 MOST_RISKS = 3
 """How many risks are named for one host. They are stored in the Lease."""
@@ -60,6 +60,17 @@ def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
     if _is_accepted(poll, pool_name(poll, host)):
         return ""
     return next((wait.reason for wait in missing_heartbeats(poll)), "")
+
+
+def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
+    """Return the missing heartbeats that need an operator. Only a run reads them."""
+    if poll.memory.observes:
+        return ()
+    risks = []
+    for wait in filter(lacks_heartbeat, missing_heartbeats(poll)):
+        fixes = tuple(remedy for remedy in wait.remedies if remedy.loss is Risk.NOTHING)
+        risks.append(DataRisk(pool_name(poll, host), wait.reason, fixes))
+    return unwaived(poll, risks)
 
 
 def awaits_first_heartbeats(poll: Poll) -> bool:

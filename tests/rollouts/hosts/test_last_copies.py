@@ -54,6 +54,14 @@ def test_waiver_of_the_pool_covers_unreadable_storage_and_heartbeats(lab):
     assert lab.reboot_requests == {"w-1": 1}
 
 
+def test_reboot_that_lacks_heartbeats_pages_at_once_with_its_waiver(lab):
+    lab.on_removal("w-1", setattr, lab, "readable", False)
+    lab.run(200, until=lambda: lab.pages)
+    assert lab.reboot_requests == {}
+    assert lab.seconds < lab.released_at + SOON
+    assert "last-copy/w " in lab.pages[0].text
+
+
 def test_request_is_not_repeated_after_a_disk_has_failed(lab):
     lab.freed.drops_requests = 1
     lab.once(lambda: lab.freed.requests, lambda: lab.failed_disks.add("b-1"))
