@@ -163,6 +163,8 @@ def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:
         return True
     if not policy.local_volumes or question.backend.place is not Place.MACHINES:
         return False
+    if any(bound.volume.source.has_one_replica for bound in question.volumes):
+        return True  # a check without a line guards no more than one for the whole driver
     # A config from before `volumes` could not state what a check is for, so any check may be the one.
     checked = {check.pool for check in policy.checks}
     return "" not in checked and not checked.issuperset(pools)

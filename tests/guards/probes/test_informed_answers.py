@@ -258,3 +258,12 @@ def test_database_on_a_ceph_that_is_known_to_be_external_is_not_local(world, is_
     assert bool(record(replace(world.call("node-w-1"), reader=reader))) is is_local
     assert bool(copies_of(WIPED, reader).last) is is_local
     assert bool(lost(WIPED, reader, "node-w-1")) is is_local
+
+
+def test_check_without_a_line_guards_no_single_replica(world):
+    world.claim("safe", csi(LONGHORN, numberOfReplicas="3"))
+    assert waits(**CHECKED) == []
+    world.claim("data", SINGLE)
+    assert waits(**CHECKED) == [f"{RULE}/{LONGHORN}"]
+    assert waits(waive=f"{RULE}/claim/db/data", **CHECKED) == []
+    assert waits(Declaration(None, "fast", check="copies"), **CHECKED) == []
