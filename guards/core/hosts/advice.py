@@ -143,7 +143,9 @@ def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
     """Return how to reboot the host by hand. Only a permitted removal has passed the checks of the host's data."""
     is_safe = is_expendable(poll, host)
     conditions = [] if is_safe else [f"the data of {host.machine} exists elsewhere"]
+    loss = Risk.NOTHING if is_safe else Risk.DATA
     if host.scope is Scope.CONTROL_PLANE and host.obstacle:
+        loss = Risk.QUORUM
         conditions.append("etcd has its quorum without it")
     if host.marked:
         conditions.append("the work on the host is done")
@@ -152,7 +154,7 @@ def _rebooting(poll: Poll, host: FreedHost, *first: Step) -> Remedy:
     text = f"reset or reboot {host}, which lets Sidero erase all its disks"
     if conditions:
         text = f"if {' and '.join(conditions)}, {text}"
-    return Remedy(text, _reboot_command(host), Risk.NOTHING if is_safe else Risk.DATA, first)
+    return Remedy(text, _reboot_command(host), loss, first)
 
 
 def _reboot_command(host: FreedHost) -> str:

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from guards.shared.naming import run_metadata
+from guards.simulator import etcd_faults
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.hosts.scenes import Scene
 from tests.rollouts.replicated.terminal import Terminal
@@ -105,3 +106,12 @@ def test_command_does_nothing_unless_the_server_is_free_and_its_host_answers(
 ):
     freed = {"SERVER": lab.freed.uuid, "IN_USE": "false", "ANSWERS": lab.freed.uuid}
     assert talosctl_calls(command, tmp_path, **freed | change) == []
+
+
+def test_reboot_that_etcd_withholds_is_only_a_last_resort():
+    lab = Waiting("cp-1")
+    lab.installed = lambda: {"enforce": "true", "preconditions": "hosts", "rebootFreed": "true"}
+    lab.when_released(lambda: etcd_faults.leaderless(lab, "cp-2"))
+    lab.run(until=lambda: lab.pages)
+    text = " ".join(lab.screen("explain").split())
+    assert text.index("can lose data or etcd's quorum") < text.index("reboot --mode")
