@@ -122,20 +122,24 @@ def must_have(promised: bool) -> Callable[[str], Any]:
 
 
 @pytest.fixture(scope="session")
-def debian_program(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str, str], str]:
+def debian_program(tmp_path_factory: pytest.TempPathFactory, promised: bool) -> Callable[[str, str], str]:
     """Return a function that finds a program on PATH, or else unpacks its Debian package without installing it.
 
-    If neither works, the test is skipped, even in CI: each of these programs is needed only by its own test.
+    If neither works, the test is skipped, or fails where tools are required.
     """
 
     @network.outside()
     def program(package: str, name: str) -> str:
         folder = tmp_path_factory.mktemp(package)
-        commands = f"apt-get -qq download {package} && dpkg-deb --extract *.deb ."
+        # The system's package lists may be missing or old. Private ones need neither root nor apt's lock.
+        apt = 'apt-get -qq -o Dir::State::Lists="$PWD/lists" -o Dir::Cache="$PWD/lists" -o APT::Sandbox::User='
+        with_new_lists = f"mkdir -p lists/partial && {apt} update && {apt} download {package}"
+        commands = f"(apt-get -qq download {package} || ({with_new_lists})) && dpkg-deb --extract *.deb ."
         if found := shutil.which(name):
             return found
         if subprocess.run(commands, shell=True, cwd=folder, capture_output=True, timeout=300).returncode:
-            pytest.skip(f"no {name} on PATH, and no Debian package {package} to be had")
+            end_test = pytest.fail if promised else pytest.skip
+            end_test(f"no {name} on PATH, and no Debian package {package} to be had")
         return str(folder / "usr/bin" / name)
 
     return program
