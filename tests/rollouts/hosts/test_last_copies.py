@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.simulator import faults
 from tests.rollouts.hosts.scenes import RESEND, SOON
 from tests.rollouts.replicated.freed_hosts import replicated_scene
 from tests.support.rollouts.homelab import BY_HAND
@@ -80,3 +81,22 @@ def test_operator_who_was_asked_to_reboot_is_told_of_a_later_failure(lab):
     lab.once(lambda: lab.pages, lambda: lab.failed_disks.add("b-1"))
     lab.run(200, until=lambda: len(lab.pages) > 1, **BY_HAND)
     assert ["exists elsewhere" in page.text for page in lab.pages] == [False, True]
+
+
+def test_third_copy_lets_the_reboot_go_ahead_after_a_disk_has_failed():
+    with replicated_scene(copies=3) as lab:
+        lab.on_removal("w-1", lab.failed_disks.add, "b-1")
+        lab.run(200, until=lambda: lab.freed.wipes)
+    assert lab.reboot_requests == {"w-1": 1}
+    assert lab.erased_last_copies == lab.pages == []
+
+
+def test_waiver_of_a_deleted_peer_or_of_the_pool_gives_up_no_volume(lab):
+    lab.run(until=lambda: lab.removed)
+    lab.stop_run()
+    lab.revert("w")
+    faults.delete(lab, "b-1")
+    lab.advance(120)
+    lab.rerun(SOON, waive="last-copy/b-1,last-copy/w", maxConcurrentUnavailable="2")
+    assert lab.reboot_requests == {}
+    assert any("last-copy/apps/data-0" in page.text for page in lab.pages)

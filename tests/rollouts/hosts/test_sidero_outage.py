@@ -37,3 +37,12 @@ def test_broken_machine_goes_during_an_outage():
     lab.advance(REPAIR_AFTER + 10)
     lab.run(400, until=lambda: lab.removed)
     assert lab.removed == ["w-1"]
+
+
+def test_outage_that_begins_while_a_check_fails_holds_the_machine():
+    lab = Scene()
+    lab.check(lambda: not lab.sidero.is_up)
+    lab.after(50, lab.stop_sidero)
+    lab.run(200)
+    assert lab.removed == []
+    assert any("[host-provider]" in page.text for page in lab.urgent)
