@@ -49,6 +49,30 @@ def urgent_spare_hosts(poll: Poll) -> list[Finding]:
     return [finding for finding in spare_host_findings(poll) if finding.key in urgent]
 
 
+def hosts_to_keep(poll: Poll) -> Iterator[Finding]:
+    """Yield a warning for each host that may have a last copy, for a run that ends and so sends no page about it.
+
+    Its operator sees a Machine without a host, and would reach for the reset button.
+    """
+    reboots_by_hand = any(waiver.startswith("host-power") for waiver in poll.parameters.waive)
+    for host in poll.memory.freed_hosts.values():
+        if host.stage in (HostStage.IN_USE, HostStage.LEFT):  # its Server is yet to be read
+            awaits_reboot = bool(host.installation) or reboots_by_hand
+        else:
+            awaits_reboot = host.stage is HostStage.RELEASED
+        if awaits_reboot and is_needed(poll, host) and (risks := data_risks(poll, host)):
+            yield Finding("freed-host", f"{host} {_must_stay(risks)}", remedies=(_rescue(host),))
+
+
+def _must_stay(risks: tuple[DataRisk, ...]) -> str:
+    causes = "; ".join(risk.text for risk in risks)
+    return f"must not be rebooted yet, because its disks may hold the last copy of some data: {causes}"
+
+
+def _rescue(host: FreedHost) -> Remedy:
+    return safe(f"if no other copy returns, rescue the data from {host} (docs/hosts.md#a-withheld-reboot)")
+
+
 def _risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the risks to the data, if they are what keeps the host from its successor."""
     still_runs = host.stage is HostStage.RELEASED or (host.stage is HostStage.REBOOTED and host.obstacle)
@@ -91,8 +115,7 @@ def _problem(poll: Poll, host: FreedHost) -> str:
         limit = poll.parameters.stuck_after
         return f"is not wiped after {format_duration(limit)}" if waited >= limit else ""
     if risks := _risks(poll, host):
-        causes = "; ".join(risk.text for risk in risks)
-        return f"must not be rebooted yet, because its disks may hold the last copy of some data: {causes}"
+        return _must_stay(risks)
     if host.stage is HostStage.REBOOTED:
         return _after_reboot(poll, host, waited)
     if host.stage is HostStage.RELEASED and (reason := why_by_hand(poll, host)):
@@ -131,7 +154,7 @@ def _for_the_data(poll: Poll, host: FreedHost) -> list[Remedy]:
     if not risks:
         return []
     remedies = [remedy for risk in risks for remedy in risk.remedies]
-    remedies.append(safe(f"if no other copy returns, rescue the data from {host} (docs/hosts.md#a-withheld-reboot)"))
+    remedies.append(_rescue(host))
     if all(risk.name for risk in risks) and not why_by_hand(poll, host):
         waivers = [Step(how_to_waive("last-copy", risk.name)) for risk in risks]
         stop = Step("stop the run", commands.cli(poll, "stop"))

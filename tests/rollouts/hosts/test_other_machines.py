@@ -137,3 +137,19 @@ def test_host_is_not_rebooted_if_the_lease_had_no_room_for_its_peers(monkeypatch
     lab.run(RESEND)
     assert lab.reboot_requests == {}
     assert "last-copy/w" in lab.pages[0].text
+
+
+@pytest.mark.parametrize("reboot", [{}, BY_HAND], ids=["by the run", "by hand"])
+def test_run_that_a_second_failure_ends_warns_against_the_reset_button(reboot):
+    lab = Scene(workers={"w": 1, "b": 1})
+    lab.plan("w-1", drain=100)
+    lab.on_removal("w-1", lab.after, 5, faults.delete, lab, "b-1")
+    assert lab.run(**reboot).exit == 3
+    assert [lab.freed.uuid in page.text for page in lab.pages] == [True]
+
+    lab.advance(600)
+    for kind in ({}, {"repair": "true"}):
+        refused = lab.rerun(700, **reboot, **kind)
+        assert refused.exit == 3
+        assert "[freed-host]" in refused.sentence
+    assert lab.reboot_requests == {}
