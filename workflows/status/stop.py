@@ -84,7 +84,8 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     terminate = run.cannot_start or run.phase == "Pending" or run.shutdown == "Terminate"
     shutdown: dict[str, object] = {"shutdown": "Terminate" if terminate else "Stop"}
     if run.in_queue:
-        shutdown["activeDeadlineSeconds"] = 1  # a shutdown alone does not end the wait for a semaphore
+        # A shutdown alone does not end the wait for a semaphore. Resubmit would copy any deadline but 0.
+        shutdown["activeDeadlineSeconds"] = 0
 
     def stopped(workflow: Object) -> Object:
         spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}

@@ -139,4 +139,4 @@ def test_queued_run_is_shown_without_a_warning_and_can_be_stopped(twins: Twins, 
     assert "maxConcurrentClusters" in twins.cli("explain").stdout.split(". ")[0]
     twins.cli("stop")
     (spec,) = (each["spec"] for each in twins.person.list(WORKFLOW, "argo", "", dict))
-    assert (spec["shutdown"], spec["activeDeadlineSeconds"]) == ("Stop", 1)
+    assert (spec["shutdown"], spec["activeDeadlineSeconds"]) == ("Stop", 0), "Resubmit would copy any other deadline"
