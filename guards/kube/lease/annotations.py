@@ -18,7 +18,7 @@ from guards.core.run_state import RunState
 from guards.exits import Exit
 from guards.kube import legacy
 from guards.kube.errors import Malformed
-from guards.kube.fields import annotation, describe
+from guards.kube.fields import annotation, describe, mapping
 from guards.kube.ports import Object
 
 PREFIX = "capi-rollout/"
@@ -144,6 +144,13 @@ def lease_state_of(lease: Object) -> LeaseState:
 def request_record_of(lease: Object) -> RequestRecord:
     """Parse the record of what was asked for, which is no part of the holder's state. Raises Malformed."""
     return _load(lease, REQUEST, RequestRecord) or RequestRecord()
+
+
+def differs_only_in_request(before: Object, after: Object) -> bool:
+    """Compare the spec and the annotations of two versions of a Lease."""
+    old, new = mapping(before, "metadata", "annotations"), mapping(after, "metadata", "annotations")
+    changed = {key for key in old | new if old.get(key) != new.get(key)}
+    return changed == {REQUEST} and mapping(before, "spec") == mapping(after, "spec")
 
 
 def request_annotation(record: RequestRecord) -> dict[str, str]:

@@ -15,7 +15,7 @@ from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound
 from guards.kube.fields import instant, mapping, text, whole
-from guards.kube.lease.annotations import OUTCOME, annotations, lease_state_of
+from guards.kube.lease.annotations import OUTCOME, annotations, differs_only_in_request, lease_state_of
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
@@ -157,8 +157,11 @@ class LeaseLock:
         try:
             self._lease = self._cluster.update(LEASE, self._namespace, body)
         except (Conflict, NotFound):
+            before = self._lease
             self._look_again()
-            raise Conflict(f"Lease {self._name} was modified concurrently") from None
+            if not differs_only_in_request(before, self._lease):
+                raise Conflict(f"Lease {self._name} was modified concurrently") from None
+            self.write(ledger)  # `stop` and the backstop write that annotation without holding the Lease
         self._ledger = ledger
 
     def confirm(self) -> bool:

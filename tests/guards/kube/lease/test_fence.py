@@ -5,9 +5,11 @@ from typing import Any
 import pytest
 
 from guards.core.lease_state import Action, LastRun, LeaseState, RemediationRecord, State
+from guards.core.request_record import Ending, with_stop
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict
 from guards.kube.lease.lock import LeaseLock, Lost, Unreadable
+from guards.kube.lease.requests import change_record, read_record
 from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from tests.support.messages import says
@@ -295,3 +297,26 @@ def test_releasing_the_lease_does_not_erase_an_earlier_runs_stored_failure(bench
     held.write(LeaseState(outcome=LastRun(UID, RUN, {}, None, "", world.now(), earlier)))
     held.release(LastRun(UID, RUN, {}, 0, "done", world.now()))
     assert held.peek()[0].outcome == LastRun(UID, RUN, {}, 0, "done", world.now(), earlier)
+
+
+def record_a_stop(bench: Bench) -> None:
+    change_record(bench.simulation, bench.settings(), lambda record: with_stop(record, bench.simulation.now()))
+
+
+def test_a_recorded_stop_does_not_fail_the_holders_write(bench: Bench, world: Simulation) -> None:
+    mine = holding(bench)
+    record_a_stop(bench)
+    mine.write(LeaseState(outcome=outcome(4)))
+    assert fence(bench).peek()[0].outcome == outcome(4)
+    assert read_record(world, bench.settings()).ending is Ending.STOPPED
+
+
+@pytest.mark.parametrize(("seconds", "written"), [(1, LeaseState()), (0, LeaseState(outcome=outcome(3)))])
+def test_a_recorded_stop_hides_no_write_of_another_pod(bench: Bench, seconds: int, written: LeaseState) -> None:
+    mine = holding(bench)
+    bench.simulation.advance(seconds)
+    holding(bench, written)
+    record_a_stop(bench)
+    with pytest.raises(Conflict):
+        mine.write(LeaseState(outcome=outcome(4)))
+    assert fence(bench).peek()[0] == written
