@@ -4,7 +4,7 @@ from datetime import datetime
 
 from guards.core.lease_state import LastRun
 from guards.core.poll import Poll
-from guards.core.request_record import ENDED, Ending, RequestRecord, with_ending, with_notification
+from guards.core.request_record import ENDED, Ending, RequestRecord, with_ending, with_notification, with_stop
 from guards.core.requests.admission import after_admitting, after_declining, declined
 from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
@@ -12,7 +12,7 @@ from guards.kube.argo.endings import ending_of
 from guards.kube.argo.submissions import submission_of
 from guards.kube.argo.workflow import judge, stops_after_machine
 from guards.kube.errors import Forbidden, KubeError, NotFound
-from guards.kube.fields import instant, text
+from guards.kube.fields import created, instant, text
 from guards.kube.lease.lock import FINISHED, Unreadable
 from guards.kube.lease.requests import Change, change_record
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -71,6 +71,8 @@ def record_ending(
 
     def ended(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        if text(workflow, "spec", "shutdown") and record.stopped_at and created(workflow) > record.stopped_at:
+            return with_stop(record, now)  # the recorded stop is an earlier one, and does not cover this run's commit
         return with_ending(record, parameters.workflow_uid, ending_of(workflow, result, last, now), now)
 
     return _try_change(cluster, parameters, ended)
