@@ -47,12 +47,13 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     leased = has_lease(environment, parameters, poller, ["get"])
     state = workflow_state(environment, parameters, poller)
     poll = advance(RunState(started_at=snapshot.taken_at, workflow=state), snapshot, parameters)
-    if leased and parameters.workflow_uid:
-        last = peek_lease(environment, parameters, poller)[0].outcome
-        if unasked := poller.reachable(partial(admit, environment.cluster, poll, last)):
-            return unasked
+    needs_admission = leased and bool(parameters.workflow_uid)
     while True:
         ledger, holder = peek_lease(environment, parameters, poller) if leased else (LeaseState(), None)
+        if needs_admission and not holder:  # a holder keeps this run from starting, and its own request must stay
+            needs_admission = False
+            if unasked := poller.reachable(partial(admit, environment.cluster, poll, ledger.outcome)):
+                return unasked
         newer = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
         result = preflight(poll, ledger, newer, holder)
         awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
