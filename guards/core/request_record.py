@@ -107,7 +107,7 @@ class RequestRecord:
     stopped_at: datetime | None = None
     """The time of the latest stop. It outlasts later requests, because triggered runs can be queued behind those."""
     started: str = ""
-    """The name of the run that the backstop created last. It never creates one twice."""
+    """The name of the backstop's run, until that reaches its preflight. The backstop creates no other meanwhile."""
     waiting_since: datetime | None = None
     """When the backstop first saw work without a run."""
     notified: Mapping[str, datetime] = field(default_factory=dict)

@@ -116,7 +116,8 @@ def _refused(poll: Poll, rule: RuleId, why: str) -> Result:
 def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> RequestRecord:
     """Return the record in which the run's event is used up. The earlier request and its ending stay."""
     if run.origin is not Origin.TRIGGER:
-        return record
+        # Nobody has terminated this run of the backstop, so another may follow it.
+        return replace(record, started="") if record.started == run.name else record
     generation = int(poll.parameters.tcp_generation)
     is_new = generation > known_generation(record, poll.snapshot)
     if is_new and record.ending is not Ending.STOPPED and has_work_left(poll):

@@ -50,7 +50,7 @@ def arguments_of_next_run(
         return None
     if record.cluster_uid != snapshot.cluster.uid or snapshot.restored:
         return None  # there is no record, or it may be older than a stop
-    if record.started == next_run_name(snapshot, record):
+    if record.started:
         return None  # that run has ended before its preflight, so a person may have terminated it
     if request and not _may_be_followed(request, record, snapshot, lease_state):
         return None
