@@ -78,6 +78,8 @@ def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: S
         return ""
     if record.control_plane_uid:  # a restore makes an old change look new
         return f"{pool} was restored or recreated after the last run"
+    if pool.generation == 1:  # its timestamp is that of a move, which leaves the Lease behind
+        return f"no earlier run is recorded, and {pool} has not changed since it was created or moved"
     if pool.changed_at is None:
         return f"no earlier run is recorded, and neither is the time at which {pool} changed"
     if not is_outdated(poll.snapshot, pool):
@@ -130,6 +132,9 @@ def after_admitting(poll: Poll, record: RequestRecord, run: Submission) -> Reque
     if is_of_run(record, run.uid):
         return record
     snapshot, parameters = poll.snapshot, poll.parameters
+    if run.origin is Origin.TRIGGER and not snapshot.cluster.control_plane_initialized:
+        # A restored Cluster has no status at first. A request would lift its stop, and let the backstop follow.
+        return with_generation(record, snapshot, int(parameters.tcp_generation))
     asked_scope, fruitless = parameters.scope, 0
     if run.origin is Origin.BACKSTOP:
         asked_scope = record.request.asked_scope if record.request else Scope.ALL
