@@ -40,6 +40,8 @@ def declined(poll: Poll, record: RequestRecord, run: Submission, last: LastRun |
     if run.origin is not Origin.TRIGGER or pool is None:
         return None
 
+    if record.generation and record.request and record.request.is_repair:
+        last = None  # a repair stores the generations that it saw, but does not roll them out
     generation = int(poll.parameters.tcp_generation)
     if generation <= known_generation(record, poll.snapshot) or _has_had_a_run(pool, generation, run, last):
         return _superseded(poll, f"generation {generation} has had its run or its stop, so this event starts nothing")
