@@ -9,6 +9,7 @@ from guards.core.requests.admission import after_admitting, after_declining, dec
 from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.endings import ending_of
+from guards.kube.argo.nodes import attempts
 from guards.kube.argo.submissions import submission_of
 from guards.kube.argo.workflow import judge, stops_after_machine
 from guards.kube.errors import Forbidden, KubeError, NotFound
@@ -16,7 +17,7 @@ from guards.kube.fields import created, instant, text
 from guards.kube.lease.lock import FINISHED, Unreadable
 from guards.kube.lease.requests import Change, change_record
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.parameters import Parameters
+from guards.parameters import SCOPES, Parameters
 
 
 def admit(cluster: ManagementCluster, poll: Poll, last: LastRun | None) -> Result | None:
@@ -25,6 +26,8 @@ def admit(cluster: ManagementCluster, poll: Poll, last: LastRun | None) -> Resul
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     if stops_after_machine(workflow) or text(workflow, "spec", "shutdown"):
         return None  # it grants no permit, and must not lift the stop
+    if attempts(workflow, SCOPES):
+        return None  # it was admitted before its wait, and a new record would hide that the Lease was deleted since
     run = submission_of(workflow, parameters.tcp_generation)
     result = None
 

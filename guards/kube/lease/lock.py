@@ -11,11 +11,18 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from guards.core.lease_state import LastRun, LeaseState
+from guards.core.request_record import is_of_run
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound
 from guards.kube.fields import instant, mapping, text, whole
-from guards.kube.lease.annotations import OUTCOME, annotations, differs_only_in_request, lease_state_of
+from guards.kube.lease.annotations import (
+    OUTCOME,
+    annotations,
+    differs_only_in_request,
+    lease_state_of,
+    request_record_of,
+)
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
@@ -111,7 +118,7 @@ class LeaseLock:
             if lease is None and first_pod:
                 self._adopt(self._cluster.create(LEASE, self._namespace, self._new()))
                 return None
-            if lease is None or not (first_pod or _says_anything(lease)):
+            if lease is None or not (first_pod or _says_anything(lease) or _awaits(lease, self.me)):
                 return self._lose("was deleted, along with the remediation history")
             return self._take_up(lease)
         except Conflict:
@@ -296,6 +303,11 @@ def _says_anything(lease: Object) -> bool:
     Every run leaves one of these, so a Lease with neither must have been recreated.
     """
     return bool(text(lease, "spec", "holderIdentity")) or lease_state_of(lease) != LeaseState()
+
+
+def _awaits(lease: Object, run: Holder) -> bool:
+    """Return whether the Lease is as this run's first preflight left it, so that no history can have been lost."""
+    return not text(lease, "spec", "renewTime") and is_of_run(request_record_of(lease), run.uid)
 
 
 def _set(body: Object, key: str, value: str | None) -> None:
