@@ -27,7 +27,7 @@ def undone_steps(parameters: Parameters, replacements: Iterable[Replacement], ho
         for host in hosts:
             is_freed = host.machine in (record.departed, record.name)
             if is_freed and host.stage not in (HostStage.REBOOTED, HostStage.WIPING):
-                steps.append(f"{host} still needs a reboot, unless it has a BMC")
+                steps.append(f"{host} still needs a reboot (which erases its disks), unless it has a BMC")
         for departure in record.pending:
             for hook in hooks_of(parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
                 kind = "storage step" if hook in storage_steps else f"{Phase.AFTER_MACHINE} hook"

@@ -212,9 +212,11 @@ def _awaited_host(now: Situation, record: Replacement) -> FreedHost | None:
 def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
     poll, what = now.poll, describe(record)
     if host := _awaited_host(now, record):
-        impact = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
+        reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
+        caution = "Before you reset that host yourself, check that its data exists elsewhere."
+        impact, details = f"{reboot} {caution}", (what, reboot, caution)
         return Insight(
-            level=Level.WARNING, rule="freed-host", what=what, impact=impact, remedies=start, details=(what, impact)
+            level=Level.WARNING, rule="freed-host", what=what, impact=impact, remedies=start, details=details
         )
     if now.mode.from_template and not is_guarded(poll, record.pool):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
