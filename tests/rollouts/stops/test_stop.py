@@ -81,6 +81,14 @@ def test_run_is_stopped_even_if_the_lease_may_not_be_written():
     assert (output.exit, lab.shutdown_of("run-1"), "leases is forbidden" in output.text) == (0, "Stop", True)
 
 
+def test_stop_and_explain_offer_the_same_run():
+    lab = in_the_first_machine()
+    command = "capi-rollout submit --cluster homelab --scope workers --watch"
+    assert command in lab.cli("stop").text
+    lab.stop_run()
+    assert command in lab.cli("explain").text
+
+
 def test_lost_pod_is_no_stop_until_a_person_says_so():
     lab = in_the_first_machine()
     end_with(lab, "pod deleted")
