@@ -51,7 +51,8 @@ def _usable_deadline(text: str) -> str:
 
 def _known_backstop(given: object) -> object:
     if not (isinstance(given, bool) or given in ("continue", "all")):
-        raise ValueError(f"seen {given!r}, expected false, true, continue or all")
+        hint = "; remove the quotes" if given in ("true", "false") else ""
+        raise ValueError(f"seen {given!r}, expected false, true, continue or all{hint}")
     return given
 
 

@@ -121,6 +121,7 @@ POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12
         (KUBEADM, {"controlPlaneServiceAccount": "manager"}, "controlPlaneServiceAccount"),
         (KUBEADM, {"controlPlaneServiceAccount": "a/b' || true"}, "controlPlaneServiceAccount"),
         ({}, {"backstop": "lost-events"}, "expected false, true, continue or all"),
+        ({}, {"backstop": "true"}, "remove the quotes"),
         ({}, {"backstop": 1}, "expected false, true, continue or all"),
         ({}, {"backstopPing": "ping"}, "backstop is false"),
         ({}, {"backstop": True, "backstopPing": "https://example.org/a"}, "the name of a Secret"),
