@@ -16,6 +16,7 @@ from guards.kube.fields import text
 from guards.kube.lease.lock import LeaseLock, Unreadable
 from guards.kube.permits import read_gate
 from guards.parameters import Parameters
+from guards.runner.last_departures import record_last_departures
 from guards.runner.notifier import tell_end
 from guards.runner.requests import record_announcement, record_ending
 from guards.runner.revocation import revoke_all
@@ -62,6 +63,8 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     if result.is_stop and result.exit is not Exit.REFUSED and parameters.enforce:  # no step had time to say it
         result = _with_what_is_undone(environment, parameters, result)
     failed = [revoke_all(environment.cluster, environment.clock, parameters, result)] if parameters.enforce else []
+    if result.is_stop and parameters.enforce and parameters.reboot_freed:
+        failed.append(record_last_departures(environment.cluster, environment.clock, parameters))
     if result.exit is not Exit.USAGE:
         _recall(environment, parameters)
         announce_end(environment.cluster, environment.clock, parameters, result)

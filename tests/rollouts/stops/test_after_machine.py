@@ -168,6 +168,21 @@ def test_after_a_stop_the_freed_host_is_rebooted():
     assert lab.reboot_requests == {"w-1": 1}
 
 
+def test_host_is_rebooted_if_the_stop_came_before_the_run_saw_its_machine_leave():
+    lab = WithoutBmc("cp")
+    lab.run(until=lambda: lab.grants)
+    while not lab.removed:
+        lab.advance(0.5)
+    lab.cli("stop")
+    lab.stop_run()
+    assert "departedAt" not in permit_edits.status(lab)["replacements"]["cp-1"]
+    lab.advance(3600)
+    lab.cli(AFTER_MACHINE)
+    lab.run_created()
+    assert lab.reboot_requests == {"cp-1": 1}
+    assert_stopped(lab, "cp-1")
+
+
 def with_submission(record: RequestRecord, **changes) -> RequestRecord:
     return replace(record, request=replace(record.request, submission=replace(record.request.submission, **changes)))
 

@@ -1,0 +1,34 @@
+"""Record a departure that came between a stopped step's last poll and its end.
+
+Only the deleting Machine shows that it left before its permit was revoked. Without that proof, no run reboots its host.
+"""
+
+from dataclasses import replace
+
+from guards.core.rollout.advance import advance
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import KubeError
+from guards.kube.lease.lock import LeaseLock, Lost, Unreadable
+from guards.kube.ports import Clock, ManagementCluster
+from guards.parameters import Parameters
+
+
+def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> str:
+    """Return "" on success, or else a note for the run's status message. Call it before releasing the Lease."""
+    lock = LeaseLock(cluster, clock, parameters)
+    try:
+        if not lock.is_ours() or lock.acquire(first_pod=False):
+            return ""
+        progress = lock.ledger.progress
+        if progress is None or all(host.permitted is not None for host in progress.freed_hosts.values()):
+            return ""
+        poll = advance(progress, Observer(cluster, clock, parameters).poll(), parameters)
+        hosts = dict(progress.freed_hosts)
+        for server, host in progress.freed_hosts.items():
+            seen = poll.memory.freed_hosts.get(server)
+            if seen and seen.machine == host.machine:
+                hosts[server] = replace(host, permitted=seen.permitted)
+        lock.write(replace(lock.ledger, progress=replace(progress, freed_hosts=hosts)))
+    except (KubeError, Lost, Unreadable) as error:
+        return f"a freed host may need a reboot by hand, because the last departure could not be recorded: {error}"
+    return ""
