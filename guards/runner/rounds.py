@@ -14,7 +14,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.argo.attempts import has_failed_for_good
+from guards.kube.argo.attempts import has_failed_for_good, wake_argo
 from guards.kube.argo.nodes import nodes_by_id, step_of
 from guards.kube.argo.rounds import shown, supervisor_of
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
@@ -173,6 +173,7 @@ def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     step = step_of(supervisor, nodes)
     if step.phase in FINISHED:
         return step.phase
+    wake_argo(cluster, parameters.workflow_namespace, step)
     return "Failed" if has_failed_for_good(step) else ""
 
 

@@ -23,7 +23,7 @@ def unsupervised(now: Situation) -> Iterator[Insight]:
     elif (step := run.lost_step) and not run.suspended_in_argo:
         headline = f"Run {run.name} has lost the pod of its step {step.name}"
         impact = "Nothing monitors the cluster until Argo starts another pod."
-        yield _warning(now, step, headline, impact, "wait for Argo to retry the step, which can take ten minutes")
+        yield _warning(now, step, headline, impact, "wait for Argo to retry the step, which can take 20 minutes")
 
 
 def _warning(now: Situation, step: Step, headline: str, impact: str, advice: str) -> Insight:

@@ -1,12 +1,14 @@
 """Tell from a step's last attempt whether Argo will start another.
 
 The step's Retry node does not show that in time. If a pod is lost together with its `wait` container, Argo leaves that
-node Running for up to ten minutes, while it waits for outputs that never come.
+node Running for up to 20 minutes: it looks at the Workflow again only after another change, or at its next resync.
 """
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
 from guards.kube.argo.nodes import FAILED, Step
+from guards.kube.argo.progress import count_as_one
 from guards.kube.fields import text
+from guards.kube.ports import ManagementCluster
 
 _NO_EXIT_CODE = "-1"
 
@@ -24,3 +26,9 @@ def has_failed_for_good(step: Step) -> bool:
 def awaits_retry(step: Step) -> bool:
     """Return whether the step's last pod has failed, and Argo has yet to start the next."""
     return text(step.node, "phase") in FAILED and not has_failed_for_good(step)
+
+
+def wake_argo(cluster: ManagementCluster, namespace: str, step: Step) -> None:
+    """Withdraw the progress estimate of the step's pod if that was lost. The write makes Argo look at the Workflow."""
+    if text(step.node, "phase") in FAILED and step.node.get("taskResultSynced") is False:
+        count_as_one(cluster, namespace, text(step.node, "id"))

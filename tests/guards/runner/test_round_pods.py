@@ -92,8 +92,15 @@ class BesideALostPod(Pod):
     """The supervising pod ends after ten seconds, and Argo leaves its Retry node Running."""
 
     def __init__(self, phase: str, code: str, *leases: dict) -> None:
-        self.attempt = node("workers", phase, "Pod", outputs={"exitCode": code})
+        self.attempt = node("workers", phase, "Pod", id="pod", outputs={"exitCode": code}, taskResultSynced=False)
+        self.task_results = {"pod": {"progress": "3/10"}}
         super().__init__(*leases, stage=Stage.REPLACE)
+
+    def get(self, kind, namespace, name):
+        return self.task_results[name] if kind.name == "WorkflowTaskResult" else super().get(kind, namespace, name)
+
+    def update(self, kind, namespace, body):
+        self.task_results["pod"] = body
 
     def supervisor(self) -> dict:
         attempt = self.attempt if self.seconds >= 10 else node("workers", "Running", "Pod")
@@ -111,10 +118,11 @@ def test_round_ends_soon_after_an_attempt_that_argo_will_not_retry(code):
 
 
 @pytest.mark.parametrize(("phase", "code"), [("Failed", "255"), ("Failed", "0"), ("Failed", ""), ("Error", "1")])
-def test_round_waits_for_the_retry_of_a_lost_pod(phase, code):
+def test_round_wakes_argo_and_waits_for_the_retry_of_a_lost_pod(phase, code):
     pod = BesideALostPod(phase, code, *[lease(numbered(2))] * 40, lease(numbered(2, Stage.DONE)))
     assert pod.result.exit is Exit.DONE
     assert pod.seconds > SILENCE.seconds
+    assert pod.task_results == {"pod": {"progress": "1/1"}}
 
 
 def test_no_before_hook_starts_after_the_supervising_step_has_died():
