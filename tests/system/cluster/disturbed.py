@@ -9,9 +9,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from ci.cluster import lifecycle, pods, processes
+from ci.cluster.settings import SOCKET
 from guards.parameters import KNOBS
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, TALOS_FOLDER
-from tests.system.cluster.management import Management, Object
+from tests.system.cluster.management import Management, Object, wait_for
 from tests.system.cluster.remediating import SECRET, variant, wait_for_line
 from tests.system.cluster.write_proxy import WriteProxy
 
@@ -33,6 +35,30 @@ def kill_step(management: Management, pod: str, namespace: str = "argo") -> None
     assert doomed, f"pod {pod}: none of its processes is on this machine"
     for pid in doomed:
         os.kill(pid, signal.SIGKILL)
+
+
+def cut_power(management: Management, pod: str, namespace: str) -> None:
+    """Kill the test cluster's containerd, and the pod's shim and processes. Then start containerd again.
+
+    Nothing is left that knows the containers' exit codes, as after a power cut. No test can start a pod meanwhile.
+    """
+    uid = management.get("pod", pod, namespace)["metadata"]["uid"]
+    members = {pid for pid in _pids() if _belongs(pid, uid)}
+    (shim,) = {_parent(pid) for pid in members} - members
+    assert str(SOCKET) in Path(f"/proc/{shim}/cmdline").read_text(), f"{shim} is no shim of the test cluster"
+    with lifecycle.alone():  # `up` in another test would replace a cluster that lacks a process
+        (runtime,) = (record for record in processes.records() if record.name == "containerd")
+        processes.send(runtime, signal.SIGKILL)
+        for pid in (shim, *members):
+            with suppress(ProcessLookupError):  # it has died with the first process of its container
+                os.kill(pid, signal.SIGKILL)
+        wait_for("the end of containerd", lambda: not runtime.alive())
+        processes.stop(runtime)
+        processes.run(pods.containerd())
+
+
+def _parent(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
 
 
 def _pids() -> list[int]:

@@ -17,7 +17,17 @@ from tests.system.cluster.gate.event_bus import start_argo_events
 from tests.system.cluster.labs import ready
 from tests.system.cluster.management import Management, Object, Run, played_well, wait_for, wait_for_lab
 from tests.system.cluster.recording import recording
-from tests.system.cluster.trigger import BACKSTOP, NAME, NAMESPACE, PLURAL, Trigger, alive, bus, strategy
+from tests.system.cluster.trigger import (
+    BACKSTOP,
+    NAME,
+    NAMESPACE,
+    PLURAL,
+    Trigger,
+    alive,
+    bus,
+    pass_of_the_backstop,
+    strategy,
+)
 
 pytestmark = pytest.mark.cluster("events")
 
@@ -132,11 +142,11 @@ def test_periodic_resync_starts_a_run_for_a_change_that_the_sensor_missed(probe:
     probe.management.patch(PLURAL, PROBE, flipped(probe), NAMESPACE)
     assert probe.runs() == before
 
-    told = round_of_the_backstop(probe)
+    told = pass_of_the_backstop(probe.management)
     found = probe.run(PROBE)
     assert told.endswith(f"started {found.name}")
     assert probe.runs() == sorted([*before, found.name])
-    assert round_of_the_backstop(probe).startswith("nothing to start: ")
+    assert pass_of_the_backstop(probe.management).startswith("nothing to start: ")
     probe.scale("sensor", 1)
     run = probe.change(PROBE)
 
@@ -156,16 +166,6 @@ def pinned(trigger: Trigger) -> None:
     built = trigger.management.built(trigger.folder / "overlay/management/argo-workflows")
     own = [one for one in yaml.safe_load_all(built) if one["metadata"]["name"] != WORKFLOW_TEMPLATE]
     trigger.management.apply(json.dumps({"apiVersion": "v1", "kind": "List", "items": own}))
-
-
-def round_of_the_backstop(trigger: Trigger) -> str:
-    """Run the backstop CronWorkflow once, now, and return its summary."""
-    name = trigger.management.run(
-        "argo", "submit", "-n", "argo", "--from", f"cronwf/{BACKSTOP}", "-o", "name"
-    ).stdout.strip()
-    run = Run(trigger.management, name).ended(120)
-    assert run.phase == "Succeeded", run.message
-    return run.output("backstop", "summary")
 
 
 def arguments(run: Run) -> dict[str, str]:

@@ -27,7 +27,8 @@ from tests.system.cluster.gate.lab import CLUSTER, CP, WEB, Lab
 from tests.system.cluster.gate.layout import KUBEADM
 from tests.system.cluster.gate.provision import without_installation
 from tests.system.cluster.homelab import homelab, reboot_log, servers
-from tests.system.cluster.management import ROOT, Management, Run, played_well, wait_for
+from tests.system.cluster.interrupted import commit_and_cut_power, stop_a_rollout, triggered_run
+from tests.system.cluster.management import ROOT, Management, Run, played_well
 from tests.system.cluster.stand_in import stand_in
 from workflows.init.image import parse
 from workflows.manifests.admission import objects
@@ -98,8 +99,9 @@ def inventory(management: Management, namespace: str, workload: Path) -> set[str
     return found | {*management.kubectl(f"--kubeconfig={workload}", "get", kinds, "-A", "-o", "name").split()}
 
 
-def test_one_commit_replaces_seven_machines_without_a_spare_or_a_bmc_and_uninstall_leaves_nothing(
-    management: Management, user: User, tmp_path_factory: pytest.TempPathFactory
+@pytest.mark.parametrize("power", ["steady", pytest.param("power_cut", marks=pytest.mark.deep)])
+def test_stop_lasts_and_one_commit_replaces_seven_machines_without_a_bmc(
+    management: Management, user: User, tmp_path_factory: pytest.TempPathFactory, power: str
 ) -> None:
     def play() -> None:
         folder = tmp_path_factory.mktemp("homelab")
@@ -117,19 +119,22 @@ def test_one_commit_replaces_seven_machines_without_a_spare_or_a_bmc_and_uninsta
             assert "rebootFreed" in install(user, lab, "--yes")
             go_unattended(user, lab, bus_namespace)
             connect_trigger(management, bus_namespace, nats)
-            (first,) = wait_for("the run of the installed trigger", lab.runs)
-            lab.finish(first)
+            lab.finish(triggered_run(lab))
             user.shell(DRILL, gitops)
 
             lab.commit(1, WEB)  # only a change to the control plane starts a run
             lab.assert_held(5)
             assert "outdated" in user.shell("capi-rollout uninstall --yes", gitops, code=3).stderr
 
-            earlier = lab.runs()
+            stop_a_rollout(user.shell, lab, bus_namespace)
+            hosts |= hosts_of_machines(lab)
+
             with periodic_resync(lab):
-                lab.commit(2, *WORKERS, CP)
-                (run,) = wait_for("the commit's run", lambda: [run for run in lab.runs() if run not in earlier])
-                follow(user, lab, run)
+                if power == "power_cut":
+                    commit_and_cut_power(user.shell, lab, 2, *WORKERS, CP)
+                else:
+                    lab.commit(2, *WORKERS, CP)
+                follow(user, lab, triggered_run(lab))
             assert_replaced_one_by_one(lab, hosts)
 
             user.shell("capi-rollout uninstall --yes", gitops)
@@ -188,6 +193,7 @@ def store_talos_credential(lab: Lab) -> None:
 def go_unattended(user: User, lab: Lab, bus_namespace: str) -> None:
     """Add the two settings that `install` leaves to the user, and repeat it."""
     config = yaml.safe_load(lab.site.read_text())
+    del config["preconditions"]["images"]  # it would ask public registries, to which the cluster has no route
     config["hosts"] = {"rebootFreed": True}
     config["events"] = {"enabled": True, "eventBus": {"name": "default", "namespace": bus_namespace}}
     lab.site.write_text(yaml.safe_dump(config))
@@ -276,5 +282,5 @@ def assert_replaced_one_by_one(lab: Lab, before: dict[str, Host]) -> None:
         reboots[f"sidero://{server['metadata']['name']}"] = reboot_log(server)
     once_when_freed = {}
     for machine, host in before.items():
-        once_when_freed[host.provider_id] = [{"mode": "FORCE", "bound": False, "machine": machine}]
+        once_when_freed.setdefault(host.provider_id, []).append({"mode": "FORCE", "bound": False, "machine": machine})
     assert reboots == once_when_freed

@@ -96,6 +96,14 @@ class Trigger:
         self.rolled_out(kind)
 
 
+def pass_of_the_backstop(management: Management, namespace: str = "argo") -> str:
+    """Run the backstop's CronWorkflow once, now, and return its summary."""
+    name = management.run("argo", "submit", "-n", namespace, "--from", f"cronwf/{BACKSTOP}", "-o", "name").stdout
+    run = Run(management, name.strip(), namespace).ended(120)
+    assert run.phase == "Succeeded", run.message
+    return run.output("backstop", "summary")
+
+
 def strategy(max_surge: int) -> Object:
     return {"spec": {"rolloutStrategy": {"rollingUpdate": {"maxSurge": max_surge}}}}
 
@@ -110,9 +118,11 @@ def bus(monitor: int = MONITOR) -> tuple[int, int]:
 
 
 def site() -> Site:
-    """Return the test config with one cluster in its own namespace, and with the backstop enabled."""
+    """Return the test config with the backstop, which looks only at the clusters that are listed here."""
     document = load(SITE).model_dump(by_alias=True)
-    document["clusters"] = [document["clusters"][0] | {"name": NAME, "namespace": NAMESPACE}]
+    document["clusters"] = [
+        document["clusters"][0] | {"name": name, "namespace": NAMESPACE} for name in (NAME, "probe")
+    ]
     document["backstop"] = True
     document["remediation"]["enabled"] = True  # as in other exports here, which share the same Roles
     return Site.model_validate(document)
