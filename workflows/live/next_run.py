@@ -5,7 +5,7 @@ from dataclasses import replace
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight, refusals
 from guards.core.rollout.rules.last_run import last_run
-from guards.core.rollout.rules.outlook import next_scope
+from guards.core.rollout.rules.outlook import next_scope, scopes_with_work
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
@@ -23,6 +23,14 @@ def submit_command(now: Situation, scope: Scope = Scope.ALL) -> str:
     words = [f"--scope {scope}"] if scope is not Scope.ALL else []
     words += ["--acknowledge"] if unacknowledged(now) else []
     return about_runs("submit", now, *words, "--watch")
+
+
+def continue_command(now: Situation) -> str:
+    """Return the command that continues a stopped rollout. It takes no workers that the request has left out."""
+    request = now.record.request
+    if request and request.asked_scope is Scope.CONTROL_PLANE and request.asked_scope in scopes_with_work(now.poll):
+        return submit_command(now, Scope.CONTROL_PLANE)
+    return submit_command(now, next_scope(now.poll))
 
 
 def unacknowledged(now: Situation) -> list[Finding]:

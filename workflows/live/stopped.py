@@ -7,7 +7,7 @@ from guards.core.gate.conditions.records import awaits_control_plane
 from guards.core.gate.machines.roster import is_departing
 from guards.core.replacements import Replacement
 from guards.core.request_record import Ending
-from guards.core.rollout.rules.outlook import has_work_left, next_scope
+from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.undone import CONTINUE, FINISH, undone_steps, unused_preparations
 from guards.exits import Exit
 from guards.shared.naming import name_prefix
@@ -17,7 +17,7 @@ from workflows.live.hosts import freed_hosts
 from workflows.live.idle import can_submit
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import last_failure
-from workflows.live.next_run import about_runs, submit_command, unacknowledged
+from workflows.live.next_run import about_runs, continue_command, unacknowledged
 from workflows.live.replacements import replacements_of
 from workflows.live.situation import Situation
 
@@ -78,7 +78,7 @@ def ways_on(now: Situation) -> tuple[Remedy, ...]:
     if not can_submit(now):
         return ()
     text = f"acknowledge the failure and {CONTINUE}" if unacknowledged(now) else CONTINUE
-    whole_rollout = new_run(submit_command(now, next_scope(now.poll)), text=text)
+    whole_rollout = new_run(continue_command(now), text=text)
     if can_finish(now):
         return safe(FINISH, about_runs("stop", now, "--after-machine")), whole_rollout
     return (whole_rollout,)

@@ -7,7 +7,7 @@ from guards.core.gate.conditions.records import is_guarded
 from guards.core.gate.machines.accounting import outstanding
 from guards.core.gate.plan import plan
 from guards.core.request_record import RequestRecord, with_generation, with_stop
-from guards.core.rollout.rules.outlook import has_work_left, next_scope
+from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.undone import FINISH
 from guards.exits import Exit
@@ -20,7 +20,7 @@ from guards.shared.text import printable
 from workflows.live.edit import edit
 from workflows.live.gate import active_overrides, is_gated
 from workflows.live.insight import ours
-from workflows.live.next_run import about_runs, submit_command
+from workflows.live.next_run import about_runs, continue_command
 from workflows.live.run import Run
 from workflows.live.situation import Situation
 from workflows.live.stopped import can_finish, left_undone, to_finish
@@ -118,7 +118,7 @@ def after_stop(now: Situation) -> Iterator[str]:
     if active_overrides(snapshot):
         yield from ("An override still admits removals. To close it:", close)
     elif (is_held or needs_closing) and not now.queued_by_people:
-        yield from ("The rollout is held. To continue it later:", f"  {submit_command(now, next_scope(now.poll))}")
+        yield from ("The rollout is held. To continue it later:", f"  {continue_command(now)}")
     yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.poll) if turn.pool.exempt)
     if permits := outstanding(snapshot):
         yield from (f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:", close)

@@ -161,3 +161,10 @@ def test_storage_step_is_told_from_a_hook():
         name="w-1", pool="workers/w", cause=Cause.PERMIT, opened_at=NOON, departed_at=NOON, pending=(Departure("w-1"),)
     )
     assert "storage step storage-rook" in undone_steps(parameters(enforce="true", **settings), [record], [])[-1]
+
+
+def test_command_that_continues_keeps_the_scope_of_the_stopped_run():
+    lab = WithHooks("cp", "w")
+    lab.on_removal("cp-1", lab.after, 1, lab.lose_pod)
+    lab.run(scope="control-plane")
+    assert "--scope control-plane --watch" in lab.cli("stop").text

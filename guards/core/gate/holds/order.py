@@ -86,6 +86,8 @@ def template_changed(request: Request) -> Iterator[Finding]:
     """
     if has_new_template(request.poll, request.pool):
         run = _unless_queued(commands.submit_for(request.poll, request.pool))
+        if any(needs_control_plane_run(request.poll)):  # another run of the workers alone would fail at that
+            run = _unless_queued(commands.submit(request.poll, scope=Scope.ALL))
         yield Finding("new-run", "its template changed during this run", remedies=(run,))
 
 
