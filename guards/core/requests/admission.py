@@ -7,6 +7,7 @@ from guards.core.lease_state import LastRun
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import (
+    HARMLESS,
     Ending,
     Origin,
     RequestRecord,
@@ -20,7 +21,7 @@ from guards.core.request_record import (
     with_request,
 )
 from guards.core.requests.continuation import count_outdated, fruitless_runs, next_run_name
-from guards.core.rollout.rules.outlook import has_work_left
+from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
@@ -124,7 +125,9 @@ def after_declining(poll: Poll, record: RequestRecord, run: Submission) -> Reque
         return replace(record, started="") if record.started == run.name else record
     generation = int(poll.parameters.tcp_generation)
     is_new = generation > known_generation(record, poll.snapshot)
-    if is_new and record.ending is not Ending.STOPPED and has_work_left(poll):
+    # An event that has outdated no control-plane machine says nothing against an interrupted run of the workers.
+    stands = record.ending in HARMLESS and scopes_with_work(poll) == {Scope.WORKERS}
+    if is_new and record.ending is not Ending.STOPPED and has_work_left(poll) and not stands:
         record = replace(record, ending=Ending.FAILED)  # or `backstop: all` would start what was declined
     return with_generation(record, poll.snapshot, generation)
 
