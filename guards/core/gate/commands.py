@@ -37,6 +37,15 @@ def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowled
     return cli(poll, "submit", f"{flags} {repeated(poll.parameters, scope, acknowledge=acknowledge)}".strip())
 
 
+def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
+    """Return the command for a run of this scope, for a caller that has not read the Cluster."""
+    runs = parameters.workflow_namespace
+    elsewhere = f"-n {runs}" if runs not in ("", "argo") else ""
+    return cli_hint(
+        "submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters, scope), elsewhere
+    )
+
+
 def submit_named(poll: Poll) -> str:
     """Return the command for a run with this poll's scope, `repair` and named machines."""
     asked = poll.parameters

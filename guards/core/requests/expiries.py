@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from guards.core.gate.commands import submit_without_a_poll
 from guards.core.verdict import Finding
-from guards.parameters import Parameters
+from guards.parameters import Parameters, Scope
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import talosconfig_key
 from guards.shared.remedies import Remedy, Step, new_run, safe
@@ -67,8 +68,6 @@ def _storing(parameters: Parameters, secret: str, file: str, *first: Step) -> Re
 
 
 def _rotation(parameters: Parameters) -> Remedy:
-    runs = parameters.workflow_namespace
-    flags = "--scope control-plane", "" if runs == "argo" else f"-n {runs}"
     commit = Step("unless the control plane is outdated already, set its certificatesExpiryDays to 21 or more")
-    submit = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, *flags)
+    submit = submit_without_a_poll(parameters, Scope.CONTROL_PLANE)
     return new_run(submit, commit, text="start a run, unless one is active")

@@ -60,7 +60,7 @@ def _lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
             "apiVersion": f"{LEASE.group}/{LEASE.versions[0]}",
             "kind": LEASE.name,
             "metadata": {"name": name, "namespace": namespace},
-            "spec": {},
+            "spec": {"holderIdentity": ""},
         }
 
 

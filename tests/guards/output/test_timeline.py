@@ -226,7 +226,7 @@ class Management(Simulation):
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         if kind is not WORKFLOW:
             return super().get(kind, namespace, name)
-        if failure := self._answers.pop(0):
+        if self._answers and (failure := self._answers.pop(0)):
             raise failure
         return a_run()
 

@@ -76,6 +76,7 @@ def commands_in(message: str) -> list[Printed]:
     """
     found = [match for match in COMMAND.finditer(message) if "cluster.x-k8s.io/paused" not in match[0]]
     found = [each for each in found if message[: each.start()].endswith("  ") and "\n" in message] or found
+    found = [match for match in found if "--after-machine" not in match[0]]  # it leaves the rollout stopped
     found = [each for each in found if " stop " not in each[0] or "capi-rollout submit" in message[each.end() :]]
     return [Printed(each[0].strip(), message, _remedy_at(each.start(), message)) for each in found]
 

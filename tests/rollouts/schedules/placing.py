@@ -4,15 +4,17 @@ from tests.rollouts.schedules.play import play
 from tests.rollouts.schedules.schedule import Fault, Handover, Schedule
 
 Placed = tuple[str, str, float | str]
-"""A point such as `grant` or `before grant`, the kind of fault, and its value."""
+"""A point such as `grant`, `before grant` or `second grant`, the kind of fault, and its value."""
 
 
 def placed(handover: Handover, *faults: Placed) -> Schedule:
     """Put each fault at the first such point that does not precede the previous fault."""
     schedule, number = Schedule(handover), 0
     for place, kind, value in faults:
-        name = place.removeprefix("before ")
+        name = place.removeprefix("before ").removeprefix("second ")
         names = [point.name for point in play(schedule).points]
-        number = names.index(name, number) - (name != place)
+        if place.startswith("second "):
+            number = names.index(name, number) + 1
+        number = names.index(name, number) - place.startswith("before ")
         schedule = schedule.plus(number, Fault(kind, value))
     return schedule

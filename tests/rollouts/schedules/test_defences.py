@@ -37,7 +37,8 @@ def test_freshness_stops_a_pod_that_stalled_while_a_member_failed() -> None:
 
 
 def test_lease_check_stops_a_run_whose_lease_was_taken_over() -> None:
-    assert violations_without("lease-check", WORKERS, ("update Lease", "outlives-takeover", 10.5)) == {"authority"}
+    takeover = "second update Lease", "outlives-takeover", 10.5  # the first acquires the Lease that preflight created
+    assert violations_without("lease-check", WORKERS, takeover) == {"authority"}
 
 
 def test_policy_rejects_a_renewal_after_the_pool_has_got_another_spec() -> None:

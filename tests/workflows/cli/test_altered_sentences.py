@@ -131,6 +131,7 @@ def suspended_for_a_check(lab: Enforced) -> None:
     lab.commit(SECOND)
     pool = lab.person.pool(SECOND)
     supervise(lab, 240, lambda: not all(m.up_to_date for m in lab.person.machines(pool)), slot=True)
+    lab.person.advance(10)  # the wait has only just become overdue, and the CLI's clock has a real latency
 
 
 def approval(lab: Enforced) -> None:

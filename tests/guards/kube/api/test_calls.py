@@ -49,9 +49,9 @@ def test_requests_carry_json_user_agent_and_authorization_headers(calls: Calls, 
     read, written = server.seen
     assert (read.method, read.path, json.loads(read.body)) == ("POST", "/reviews", {"a": 1})
     assert (written.method, written.path, json.loads(written.body)) == ("POST", "/things", {"a": 1})
-    json_alone = {"accept": "application/json", "content-type": "application/json"}
+    json_first = {"accept": "application/json, */*", "content-type": "application/json"}
     sender = {"user-agent": "capi-rollout", "authorization": f"Bearer {TOKEN}"}
-    assert own_headers(read) == own_headers(written) == json_alone | sender
+    assert own_headers(read) == own_headers(written) == json_first | sender
 
 
 def test_server_url_may_have_path_prefix(server: Faulty, fake_time: FakeTime) -> None:
