@@ -205,8 +205,8 @@ def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, d
     runs = sorted((Run(booted.management, name).ended(900) for name in names), key=started)
     for one, following in pairwise(runs):
         assert finished(one) <= started(following), f"{one.name} and {following.name} ran at the same time"
-    for run in runs:  # Argo's queue is unordered within a second; runs after the newest poll the cluster
-        decision = "superseded" if started(run) < started(last) else "converged"
+    for run in runs:  # Argo's queue is unordered within a second, so an older generation can also come later
+        decision = "converged" if run.name == last.name else "superseded"
         assert (run.exit, run.output("preflight", "decision")) == (0, decision), run.name
 
 

@@ -196,7 +196,7 @@ def no_config_file_releases_a_held_machine(lab: Lab) -> None:
     cluster = {"name": "homelab", "controlPlaneProvider": "kubeadm"}
     cluster["infrastructure"] = yaml.safe_load(config)["clusters"][0]["infrastructure"]
     watching = {"image": yaml.safe_load(config)["image"], "bundle": True, "events": {"enabled": False}}
-    Path("rollout.yaml").write_text(yaml.safe_dump(watching | {"clusters": [cluster]}))
+    Path("rollout.yaml").write_text(yaml.safe_dump(watching | {"backstop": "continue", "clusters": [cluster]}))
     assert "will no longer be" in lab.run("install", answer="n\n").stderr
     (pool,) = lab.get("machinedeployments")["items"]
     for paused in ("true", None):  # which can hide a change

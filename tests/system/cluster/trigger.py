@@ -118,7 +118,7 @@ def bus(monitor: int = MONITOR) -> tuple[int, int]:
 
 
 def site() -> Site:
-    """Return the test config with the backstop, which looks only at the clusters that are listed here."""
+    """Return the test config with the backstop, and with its clusters in their own namespace."""
     document = load(SITE).model_dump(by_alias=True)
     document["clusters"] = [
         document["clusters"][0] | {"name": name, "namespace": NAMESPACE} for name in (NAME, "probe")
