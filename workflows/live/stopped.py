@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime
 
+from guards.core.explain.remedies import offered_repair_runs
 from guards.core.gate.conditions.records import awaits_control_plane
 from guards.core.gate.machines.roster import is_departing
 from guards.core.replacements import Replacement
@@ -79,9 +80,12 @@ def ways_on(now: Situation) -> tuple[Remedy, ...]:
         return ()
     text = f"acknowledge the failure and {CONTINUE}" if unacknowledged(now) else CONTINUE
     whole_rollout = new_run(continue_command(now), text=text)
+    # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
+    offers = offered_repair_runs(now.poll) if is_gated(now.poll.snapshot) else []
+    repairs = [repair for repair in offers if not repair.is_last_resort]
     if can_finish(now):
-        return safe(FINISH, about_runs("stop", now, "--after-machine")), whole_rollout
-    return (whole_rollout,)
+        return *repairs, safe(FINISH, about_runs("stop", now, "--after-machine")), whole_rollout
+    return *repairs, whole_rollout
 
 
 def can_finish(now: Situation) -> bool:
