@@ -7,11 +7,22 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from guards.exits import Exit
-from workflows.pause.command import Yes
 from workflows.terminal.confirm import confirm
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
 from workflows.terminal.no_effect import no_effect
-from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, SiteFile, load_site, management_cluster
+from workflows.terminal.options import (
+    SITE,
+    Context,
+    Kubeconfig,
+    Namespace,
+    Server,
+    SiteFile,
+    WorkloadContext,
+    WorkloadKubeconfig,
+    Yes,
+    load_site,
+    management_cluster,
+)
 from workflows.terminal.target import resolve
 from workflows.yamls.header import was_exported_by_a_program
 
@@ -25,20 +36,6 @@ examples:
   capi-rollout connect --print > access.yaml   for GitOps; once it is applied:
   capi-rollout connect --store-only
   capi-rollout connect --undo"""
-WorkloadKubeconfig = Annotated[
-    str | None,
-    typer.Option(metavar="FILE", help="Your kubeconfig of the workload cluster. [default: Cluster API's Secret]"),
-]
-WorkloadContext = Annotated[
-    str | None, typer.Option(metavar="NAME", help="Your kubeconfig context of the workload cluster.")
-]
-Server = Annotated[
-    str | None,
-    typer.Option(
-        metavar="URL",
-        help="Its API server, as pods reach it. [default: the last --server, else its controlPlaneEndpoint]",
-    ),
-]
 
 
 @reported

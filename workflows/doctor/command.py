@@ -1,16 +1,13 @@
 """The `capi-rollout doctor` command: it runs the installation checks, prints the results and sets the exit code."""
 
-import shutil
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from guards.exits import Exit
-from workflows.terminal.console import Output, emit, reported, say
+from workflows.terminal.console import Output, coloured, emit, reported, say
+from workflows.terminal.layout import readable_width
 from workflows.terminal.options import SITE, Context, Kubeconfig, SiteFile, load_site, management_cluster
-
-if TYPE_CHECKING:
-    from workflows.doctor.table import Findings
 
 EXAMPLES = """\b
 examples:
@@ -20,8 +17,6 @@ examples:
 
 Exits with code 3 if a check fails (✖). A warning (⚠) is not a pass, but does not change the exit code. Stores nothing:
 the gate is probed with a dry run. Reads the Secrets that runs and hooks use, to validate them."""
-WIDEST = 120
-"""Maximum output width in columns. Longer lines are hard to read."""
 
 
 @reported
@@ -35,7 +30,7 @@ def doctor(
     from workflows.doctor.catalogue import examine
     from workflows.doctor.collect import look
     from workflows.doctor.rows import Mark
-    from workflows.doctor.table import document, marked, summary
+    from workflows.doctor.table import document, lines, marked, summary
 
     of = load_site(site or SITE)
     with management_cluster(kubeconfig, context) as client:
@@ -44,16 +39,9 @@ def doctor(
     emit(
         {"context": client.connection.context, "server": client.connection.server, "checks": document(findings)},
         output,
-        table=coloured(findings),
+        table=coloured(lines(findings, readable_width())),
         name="\n".join(wrong),
     )
     say(summary(findings))
     if wrong:
         raise typer.Exit(Exit.REFUSED)
-
-
-def coloured(findings: "Findings") -> str:
-    from workflows.doctor.table import lines
-
-    width = min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST)
-    return "\n".join(typer.style(text, fg=colour or None) for text, colour in lines(findings, width))

@@ -9,10 +9,9 @@ import typer
 
 from guards.exits import Exit
 from guards.parameters import ASKED
-from workflows.submission.command import timeout_of
 from workflows.terminal import program
 from workflows.terminal.console import Output, OutputOption, emit, reported, say
-from workflows.terminal.options import Which, parameter_flags
+from workflows.terminal.options import Which, parameter_flags, timeout_of
 
 EXAMPLES = """\b
 examples:

@@ -2,18 +2,15 @@
 
 import shlex
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from guards.exits import Exit
+from workflows.exporter.for_commands import export_files
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
 from workflows.terminal.no_effect import no_effect
 from workflows.terminal.options import SITE, load_site
-
-if TYPE_CHECKING:
-    from workflows.exporter.files import Exported
-    from workflows.site import Site
 
 EXAMPLES = """\b
 examples:
@@ -64,20 +61,6 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     if (check or diff) and (rows or todos):
         raise Problem(Exit.REFUSED, _differs(len(rows), len(found.files), len(todos), _writing(site, only, image)))
     say(f"{len(found.files)} files, {len(rows)} written" if rows else f"{len(found.files)} files are up to date")
-
-
-def export_files(site: "Site", root: Path, *, check: bool, image: bool = False, only: str | None = None) -> "Exported":
-    """Export for a command, which reports each refusal as a Problem."""
-    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to  # slow: Hera
-    from workflows.exporter.programs import OfAProgram
-    from workflows.site import SiteError
-
-    try:
-        return export_to(site, root, check=check, image=image, only=only, is_cli=True)
-    except SiteError as error:
-        raise Problem(Exit.USAGE, str(error)) from error
-    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
-        raise Problem(Exit.REFUSED, str(error)) from error
 
 
 def _writing(site: Path, only: str | None, image: bool) -> str:

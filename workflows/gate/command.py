@@ -11,9 +11,9 @@ import typer
 from guards.exits import Exit
 from guards.shared.durations import parse_duration
 from workflows.live.reader import OF_A_RUN, reader
-from workflows.pause.command import Yes, ask
+from workflows.terminal.confirm import ask
 from workflows.terminal.console import Problem, reported
-from workflows.terminal.options import Which, parameter_flags
+from workflows.terminal.options import Which, Yes, parameter_flags
 from workflows.terminal.program import as_typed
 
 if TYPE_CHECKING:

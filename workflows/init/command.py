@@ -19,6 +19,8 @@ from workflows.terminal.options import (
     Context,
     Kubeconfig,
     Namespace,
+    PullSecrets,
+    StepImage,
     load_site,
     management_cluster,
 )
@@ -38,14 +40,6 @@ ASSUMED = (
     "warning: without --provider, controlPlaneProvider is assumed to be talos. With any other provider, the gate would "
     "NOT hold the control plane: correct that key before you export (docs/providers.md)"
 )
-StepImage = Annotated[
-    str | None,
-    typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
-]
-PullSecrets = Annotated[
-    list[str] | None,
-    typer.Option(metavar="NAME", help="Pull Secret of a private registry, in the runs' namespace. Repeatable."),
-]
 
 
 @reported

@@ -8,14 +8,24 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
-from workflows.connect.command import Server, WorkloadContext, WorkloadKubeconfig
-from workflows.doctor.command import coloured
-from workflows.init.command import PullSecrets, StepImage
-from workflows.pause.command import Yes
-from workflows.terminal.console import Output, Problem, emit, reported, say, warn
+from workflows.terminal.console import Output, Problem, coloured, emit, reported, say, warn
+from workflows.terminal.layout import readable_width
 from workflows.terminal.no_effect import no_effect
 from workflows.terminal.notes import merged
-from workflows.terminal.options import SITE, Context, Kubeconfig, Namespace, load_site, management_cluster
+from workflows.terminal.options import (
+    SITE,
+    Context,
+    Kubeconfig,
+    Namespace,
+    PullSecrets,
+    Server,
+    StepImage,
+    WorkloadContext,
+    WorkloadKubeconfig,
+    Yes,
+    load_site,
+    management_cluster,
+)
 
 if TYPE_CHECKING:
     from guards.kube.api.client import Client
@@ -101,13 +111,13 @@ def _next_steps(installed: "Setup", path: Path, *, applies: bool) -> Iterator[st
 
 def _check(client: "Client", installed: "Setup") -> None:
     from workflows.doctor.rows import Mark
-    from workflows.doctor.table import marked, summary
+    from workflows.doctor.table import lines, marked, summary
     from workflows.install import setup
 
     say("Checking the installation, which may take a minute to start")
     findings = setup.check(client, installed.site, installed.to_connect)
     if to_read := [(check, row) for check, row in findings if row.mark is not Mark.GOOD]:
-        emit(None, Output.TABLE, table=coloured(to_read), name="")
+        emit(None, Output.TABLE, table=coloured(lines(to_read, readable_width())), name="")
     say(summary(findings))
     if failed := marked(findings, Mark.BAD):
         cause = f"the manifests are applied, but these checks failed: {', '.join(failed)}"

@@ -14,7 +14,7 @@ from guards.kube.api.client import Client
 from guards.kube.api.service_account import IN_CLUSTER
 from guards.kube.errors import NotServed
 from workflows.doctor.facts import Facts
-from workflows.exporter.command import export_files
+from workflows.exporter.for_commands import export_files
 from workflows.exporter.gate_notes import crd_first
 from workflows.exporter.overlay import BUNDLE
 from workflows.init import register

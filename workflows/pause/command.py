@@ -9,9 +9,9 @@ from guards.exits import Exit
 from guards.shared.naming import PAUSED_ANNOTATION
 from guards.shared.text import printable
 from workflows.live.reader import OF_A_RUN, reader
-from workflows.terminal.confirm import confirm
+from workflows.terminal.confirm import ask
 from workflows.terminal.console import Problem, reported, say
-from workflows.terminal.options import Which, parameter_flags
+from workflows.terminal.options import Which, Yes, parameter_flags
 from workflows.terminal.program import as_typed
 
 if TYPE_CHECKING:
@@ -30,7 +30,6 @@ examples:
   capi-rollout release --cluster lab
   capi-rollout release --cluster lab --pool lab-storage
 """
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
 Pools = Annotated[
     list[str] | None,
     typer.Option("--pool", metavar="NAME", help="Resume only this pool. Repeatable. [default: all pools]"),
@@ -160,8 +159,3 @@ def goes_on(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
             yield f"pausing does not stop the deletion of {machine.name}"
         elif machine.updating:
             yield f"the in-place update of {machine.name} is paused too; a running installation or reboot continues"
-
-
-def ask(text: str, yes: bool) -> None:
-    typer.echo(text)
-    confirm(yes=yes)

@@ -11,8 +11,7 @@ from guards.exits import Exit
 from guards.parameters import OF_A_REPAIR, Scope
 from guards.shared.text import printable
 from workflows.live.reader import reader
-from workflows.status.command import console
-from workflows.terminal.console import Output, Problem, emit, reported, say, warn
+from workflows.terminal.console import Output, Problem, console, emit, reported, say, warn
 from workflows.terminal.helm import Helm, with_helm
 from workflows.terminal.no_effect import as_flags, no_effect
 from workflows.terminal.options import (

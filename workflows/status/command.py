@@ -1,33 +1,21 @@
 """The `status`, `watch`, `explain`, `runs` and `stop` commands: their options, output and exit codes."""
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext
-from datetime import timedelta
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from guards.exits import Exit
 from guards.kube.access import CLUSTER
 from workflows.live.reader import OF_A_RUN, reader
-from workflows.terminal.console import Output, Problem, emit, reported, say, say_result
+from workflows.status.watching import followed
+from workflows.terminal.console import Output, Problem, Stream, console, emit, left_alone, reported, say, say_ending
 from workflows.terminal.layout import columns, wrapped
 from workflows.terminal.options import (
     Which,
     parameter_flags,
 )
 from workflows.terminal.program import as_typed
-
-if TYPE_CHECKING:
-    from rich.console import Console
-
-    from guards.core.verdict import Result
-    from workflows.live.hook_log import LogSource
-    from workflows.live.situation import Reader, Situation
-
-
-NO_ACTIVE_RUN = "no run is active; waiting for the next one. For the last one: capi-rollout report"
 
 STATUS_EXAMPLES = """\b
 examples:
@@ -67,12 +55,6 @@ class Form(StrEnum):
     JSON = "json"
     YAML = "yaml"
     NAME = "name"
-
-
-class Stream(StrEnum):
-    TABLE = "table"
-    WIDE = "wide"
-    JSON = "json"
 
 
 @reported
@@ -226,66 +208,3 @@ def stop(
 
 def _braked(what: str) -> None:
     say(f"brake: {what}")
-
-
-def say_ending(end: "Result", lines: Sequence[str]) -> None:
-    """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
-    if not lines:
-        say_result(end.exit, end.sentence, end.commands)
-    say(lines[0], bold=True)
-    for line in lines[1:]:
-        say(line)
-    raise typer.Exit(end.exit)
-
-
-def followed(  # noqa: PLR0913 - the options of two commands
-    client: "LogSource",
-    reader: "Reader",
-    console: "Console",
-    timeout: timedelta | None = None,
-    act: "Callable[[Situation], None] | None" = None,
-    form: Stream = Stream.TABLE,
-) -> "tuple[Result, list[str]]":
-    """Print the rollout's progress until the run has ended.
-
-    Return the run's result, and the lines that describe its failure. There are none if the run has not failed.
-    """
-    from guards.core.undone import with_undone
-    from workflows.live.hook_log import hook_log
-    from workflows.live.next_run import about_runs
-    from workflows.live.stopped import left_undone, ways_on
-    from workflows.status.ending import ending
-    from workflows.status.follow import follow
-    from workflows.status.show import as_json, shown
-
-    last: Situation | None = None
-
-    def polled(now: "Situation") -> None:
-        nonlocal last
-        last = now
-        if act:
-            act(now)
-
-    with nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE) as show:
-        end = follow(reader, show, timeout, polled, lambda: say(NO_ACTIVE_RUN))
-    if end.is_stop and last is not None:
-        return end, ending(with_undone(end, left_undone(last), ways_on(last)), None, about_runs("explain", last))
-    if end.exit is Exit.DONE or last is None or last.run is None or end is not last.run.result:
-        return end, []
-    return end, ending(end, hook_log(client, last.namespace, last.run), about_runs("explain", last))
-
-
-def console(*, stderr: bool = False) -> "Console":
-    from rich.console import Console
-
-    return Console(stderr=stderr, highlight=False)
-
-
-@contextmanager
-def left_alone() -> Iterator[None]:
-    """On Ctrl-C, exit with a note that the run continues."""
-    try:
-        yield
-    except KeyboardInterrupt:
-        say("interrupted; the run continues. Next: capi-rollout watch")
-        raise typer.Exit(Exit.CTRL_C) from None

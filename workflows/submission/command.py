@@ -10,12 +10,22 @@ import typer
 
 from guards.core.verdict import Result
 from guards.exits import Exit
-from guards.shared.durations import parse_duration
 from workflows.live.reader import reader
-from workflows.status import command as status
-from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
+from workflows.status.watching import followed
+from workflows.terminal.console import (
+    Output,
+    OutputOption,
+    Problem,
+    console,
+    emit,
+    left_alone,
+    reported,
+    say,
+    say_ending,
+    warn,
+)
 from workflows.terminal.layout import columns
-from workflows.terminal.options import Target, Which, parameter_flags
+from workflows.terminal.options import Target, Which, parameter_flags, timeout_of
 
 if TYPE_CHECKING:
     from guards.kube.ports import Object
@@ -81,9 +91,9 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     with _submitted(which, where, dry_run, watch) as (created, result):
         emit(created, output, table=_created(created, dry_run), name=_full_name(created))
         if watch or wait:
-            with status.left_alone():
+            with left_alone():
                 end, lines = result(limit)
-            status.say_ending(end, lines)
+            say_ending(end, lines)
     return None
 
 
@@ -126,13 +136,13 @@ def _submitted(
             for finding in limits_ahead(client, where):
                 say(f"warning: {finding}")
 
-            def followed(limit: timedelta | None) -> tuple[Result, list[str]]:
+            def wait_for_result(limit: timedelta | None) -> tuple[Result, list[str]]:
                 if not watch:
                     return runs.wait(client, created, limit, tell=say), []
                 live = reader(client, where, created["metadata"]["name"])
-                return status.followed(client, live, status.console(stderr=True), limit)
+                return followed(client, live, console(stderr=True), limit)
 
-            yield created, followed
+            yield created, wait_for_result
 
 
 def _in_order(which: Which, output: Output, watch: bool, limit: timedelta | None) -> None:
@@ -151,7 +161,7 @@ def _in_order(which: Which, output: Output, watch: bool, limit: timedelta | None
     names = "\n".join(f"workflow.argoproj.io/{turn.run}" for turn in turns if turn.run)
     table = "\n".join(fleet.lines(turns, columns()))
     emit({"clusters": [turn.document() for turn in turns]}, output, table=table, name=names)
-    status.say_ending(fleet.outcome(turns), failure)
+    say_ending(fleet.outcome(turns), failure)
 
 
 def _dry_run_of_all(which: Which, output: Output, dry_run: DryRun) -> None:
@@ -169,10 +179,3 @@ def _full_name(workflow: "Object") -> str:
 
 def _created(workflow: "Object", dry_run: DryRun) -> str:
     return f"{_full_name(workflow)} created" + ("" if dry_run is DryRun.NONE else f" ({dry_run} dry run)")
-
-
-def timeout_of(text: str) -> timedelta:
-    try:
-        return parse_duration(text)
-    except ValueError as error:
-        raise Problem(Exit.USAGE, f"--timeout: {error}") from error

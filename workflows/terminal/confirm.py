@@ -20,3 +20,9 @@ def confirm(*, yes: bool) -> None:
 
 def is_interactive() -> bool:
     return bool(sys.stdin and sys.stdin.isatty())
+
+
+def ask(text: str, yes: bool) -> None:
+    """Print what a command is about to do, and raise Problem unless the operator agrees."""
+    typer.echo(text)
+    confirm(yes=yes)

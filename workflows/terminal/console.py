@@ -5,9 +5,10 @@ import json
 import os
 import sys
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from enum import StrEnum
-from typing import Annotated, Any, ParamSpec
+from typing import TYPE_CHECKING, Annotated, Any, ParamSpec
 
 import typer
 
@@ -16,6 +17,11 @@ from guards.kube.errors import KubeError
 from guards.shared.text import printable
 from workflows.terminal.problem import Problem as Problem
 from workflows.terminal.program import as_typed
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+    from guards.core.verdict import Result
 
 P = ParamSpec("P")
 
@@ -31,6 +37,14 @@ class Output(StrEnum):
     JSON = "json"
     YAML = "yaml"
     NAME = "name"
+
+
+class Stream(StrEnum):
+    """Output formats for the commands that follow or explain a run."""
+
+    TABLE = "table"
+    WIDE = "wide"
+    JSON = "json"
 
 
 OutputOption = Annotated[Output, typer.Option("-o", "--output", help="Output format.")]
@@ -77,6 +91,37 @@ def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
     if brake:
         _tell("\n  ".join(["Brake: these commands pause the rollout, so that no replacement is created.", *brake]))
     raise typer.Exit(code)
+
+
+def say_ending(end: "Result", lines: Sequence[str]) -> None:
+    """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
+    if not lines:
+        say_result(end.exit, end.sentence, end.commands)
+    say(lines[0], bold=True)
+    for line in lines[1:]:
+        say(line)
+    raise typer.Exit(end.exit)
+
+
+def coloured(lines: Iterable[tuple[str, str]]) -> str:
+    """Join pairs of a line and its colour into one text. An empty colour is the terminal's default."""
+    return "\n".join(typer.style(text, fg=colour or None) for text, colour in lines)
+
+
+def console(*, stderr: bool = False) -> "Console":
+    from rich.console import Console
+
+    return Console(stderr=stderr, highlight=False)
+
+
+@contextmanager
+def left_alone() -> Iterator[None]:
+    """On Ctrl-C, exit with a note that the run continues."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        say("interrupted; the run continues. Next: capi-rollout watch")
+        raise typer.Exit(Exit.CTRL_C) from None
 
 
 def reported(command: Callable[P, None]) -> Callable[P, None]:

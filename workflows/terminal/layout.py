@@ -8,12 +8,19 @@ from shutil import get_terminal_size
 from textwrap import wrap
 
 GAP = "  "
+WIDEST = 120
+"""Maximum output width in columns. Longer lines are hard to read."""
 _CONFIG_LINE = re.compile(r"`- \{[^`]*\}`")
 
 
 def columns() -> int:
     """Return the terminal's width. For a pipe it is unlimited, so that each item stays on one line."""
     return get_terminal_size().columns if sys.stdout.isatty() else sys.maxsize
+
+
+def readable_width() -> int:
+    """Return the terminal's width, but at most WIDEST, which is also the width for a pipe."""
+    return min(get_terminal_size((WIDEST, 0)).columns, WIDEST)
 
 
 def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:

@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -13,6 +14,7 @@ import typer
 from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
 from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec
+from guards.shared.durations import parse_duration
 from workflows.terminal.console import Problem, say
 from workflows.terminal.target import ARGO_NAMESPACE as ARGO_NAMESPACE
 from workflows.terminal.target import Target as Target
@@ -38,6 +40,29 @@ SiteFile = Annotated[
 Namespace = Annotated[
     str | None,
     typer.Option("-n", "--namespace", metavar="NAME", help="Namespace of the Workflows. [default: argo.namespace]"),
+]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
+WorkloadKubeconfig = Annotated[
+    str | None,
+    typer.Option(metavar="FILE", help="Your kubeconfig of the workload cluster. [default: Cluster API's Secret]"),
+]
+WorkloadContext = Annotated[
+    str | None, typer.Option(metavar="NAME", help="Your kubeconfig context of the workload cluster.")
+]
+Server = Annotated[
+    str | None,
+    typer.Option(
+        metavar="URL",
+        help="Its API server, as pods reach it. [default: the last --server, else its controlPlaneEndpoint]",
+    ),
+]
+StepImage = Annotated[
+    str | None,
+    typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
+]
+PullSecrets = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAME", help="Pull Secret of a private registry, in the runs' namespace. Repeatable."),
 ]
 
 _ALIASES = {"clusterName": ("--cluster", "--cluster-name"), "repairMachines": ("--machine", "--repair-machines")}
@@ -196,3 +221,10 @@ def management_cluster(kubeconfig: str | None, context: str | None, offline: str
         raise Problem(error.exit, f"{error}. Next: kubectl --context {connection.context} auth whoami") from error
     finally:
         client.close()
+
+
+def timeout_of(text: str) -> timedelta:
+    try:
+        return parse_duration(text)
+    except ValueError as error:
+        raise Problem(Exit.USAGE, f"--timeout: {error}") from error

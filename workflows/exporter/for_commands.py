@@ -1,0 +1,25 @@
+"""The export as `export` and `install` run it."""
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from guards.exits import Exit
+from workflows.terminal.problem import Problem
+
+if TYPE_CHECKING:
+    from workflows.exporter.files import Exported
+    from workflows.site import Site
+
+
+def export_files(site: "Site", root: Path, *, check: bool, image: bool = False, only: str | None = None) -> "Exported":
+    """Export for a command, which reports each refusal as a Problem."""
+    from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to  # slow: Hera
+    from workflows.exporter.programs import OfAProgram
+    from workflows.site import SiteError
+
+    try:
+        return export_to(site, root, check=check, image=image, only=only, is_cli=True)
+    except SiteError as error:
+        raise Problem(Exit.USAGE, str(error)) from error
+    except (HandWritten, OfAProgram, OtherImage, Unreadable, Unwritable) as error:
+        raise Problem(Exit.REFUSED, str(error)) from error
