@@ -1,4 +1,4 @@
-"""Every rule that a message can name, and its traits. Each needs an entry in workflows/reference/tags.yaml."""
+"""Every rule that a message can name, and its traits. Each needs an entry in ci/reference/tags.yaml."""
 
 from dataclasses import dataclass
 from typing import Annotated, Literal

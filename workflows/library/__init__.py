@@ -1,3 +1,1 @@
-"""The part of the public Python API that submits runs and builds Hera objects, and the generator of
-the API reference.
-"""
+"""The part of the public Python API that submits, simulates and drills runs, and builds Hera objects."""

@@ -7,10 +7,10 @@ from collections import Counter
 import pytest
 
 from ci.manual.dialect import FORGE, anchors
+from ci.reference.tags import registered_tags, rule_reference
 from guards.shared import rules
 from tests.meta.docs.test_docs import ROOT
 from workflows.doctor.catalogue import CHECKS
-from workflows.reference.tags import registered_tags, rule_reference
 from workflows.verify import findings
 
 pytestmark = pytest.mark.thorough

@@ -6,12 +6,12 @@ from dataclasses import dataclass
 import pytest
 
 from guards.simulator import faults
-from guards.simulator.hosts import FIRMWARE
 from guards.simulator.timing import METAL
 from guards.talos.ports import NoCredential
 from tests.rollouts.hosts.scenes import REPAIR_AFTER, RESEND, SOON, STUCK_AFTER, TIMEOUT, Scene
 from tests.support.rollouts.homelab import BY_HAND, SEVEN, Homelab
 from tests.support.rollouts.lab import HOUR
+from tests.support.simulator.hosts import FIRMWARE
 
 pytestmark = pytest.mark.thorough
 

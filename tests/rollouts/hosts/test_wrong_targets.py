@@ -4,10 +4,10 @@ import pytest
 
 from guards.core.evidence import NoAnswer
 from guards.simulator import faults
-from guards.simulator.hosts import FIRMWARE, WIPE
 from tests.rollouts.hosts.scenes import PARAMETERS, RESEND, SOON, Scene
 from tests.support.rollouts.homelab import Homelab
 from tests.support.simulator import extra_faults
+from tests.support.simulator.hosts import FIRMWARE, WIPE
 
 pytestmark = pytest.mark.thorough
 

@@ -1,10 +1,10 @@
 """A simulated cluster on hosts without a BMC under Sidero Metal, with no spare host."""
 
 from guards.probes.context import Tools
-from guards.simulator.hosts import Host
-from guards.simulator.sidero import SideroSimulation, SimulatedHostClient
 from tests.support.rollouts.lab import Lab
 from tests.support.rollouts.watched import WatchedRun
+from tests.support.simulator.hosts import Host
+from tests.support.simulator.sidero import SideroSimulation, SimulatedHostClient
 
 SEVEN = {"workers": {"a": 1, "b": 1, "c": 1, "d": 1}}
 """Options for three control-plane machines and four pools of one worker."""

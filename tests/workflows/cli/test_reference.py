@@ -8,10 +8,10 @@ import re
 
 import typer
 
+from ci.reference.commands import cli_reference
+from ci.reference.configuration import config_reference
 from workflows import site
 from workflows.cli import app
-from workflows.site.manual import config_reference
-from workflows.terminal.manual import cli_reference
 
 
 def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:

@@ -7,7 +7,7 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
-from workflows import reference
+from ci import reference
 from workflows.exporter.files import HandWritten, export
 from workflows.exporter.overlay import HEADER, rendered, starters
 from workflows.site import Site
@@ -49,7 +49,7 @@ def test_export_produces_workflow_template_trigger_and_pool_manifests_at_expecte
 def test_generated_documentation_tables_are_up_to_date(repository: Path, name: str) -> None:
     committed = (repository / name).read_text()
 
-    assert committed == reference.PAGES[name](committed), "stale: run `python -m workflows.reference`"
+    assert committed == reference.PAGES[name](committed), "stale: run `python -m ci.reference`"
 
 
 @pytest.mark.thorough

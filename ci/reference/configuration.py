@@ -14,7 +14,7 @@ Schema = dict[str, Any]
 INTRODUCTION = """\
 # Configuration reference
 
-<!-- Generated from the schema by `python -m workflows.reference`. Edit only below the end marker. -->
+<!-- Generated from the schema by `python -m ci.reference`. Edit only below the end marker. -->
 
 Every key of `rollout.yaml`. Unknown keys are errors, except those that start with `x-`; snake case is accepted too.
 An exported pool must get `version`, `talosVersion` and `machineTemplate` from its own entry or from

@@ -31,7 +31,7 @@ def cli_reference(root: Any, exit_codes: str) -> str:
     groups = {title: [common[name] for name in names] for title, names in GROUPS.items()}
     parts = [
         "# CLI reference",
-        f"<!-- Generated from the help texts by `{MODULE}.reference`. Edit only below the end marker. -->",
+        "<!-- Generated from the help texts by `python -m ci.reference`. Edit only below the end marker. -->",
         f"{root.help} In a clone, `{MODULE}` is the same as `{PROGRAM}`.",
         _index(commands),
         "## Global options",

@@ -11,7 +11,7 @@ from itertools import pairwise
 from operator import attrgetter
 from typing import Any
 
-MARKER = "<!-- Generated from the docstrings by `python -m workflows.reference`. Do not edit below this line. -->\n"
+MARKER = "<!-- Generated from the docstrings by `python -m ci.reference`. Do not edit below this line. -->\n"
 _WIDTH = 100
 
 

@@ -8,11 +8,11 @@ from guards.kube.access import ENDPOINT_SLICE, INFRASTRUCTURE, SIDERO, Kind, plu
 from guards.kube.ports import Object
 from guards.parameters import RebootMode
 from guards.shared.values import Installation
-from guards.simulator.hosts import Host, Running, SideroHosts
 from guards.simulator.simulation import Simulation
 from guards.simulator.talos import SimulatedTalos
 from guards.simulator.wire_machines import TALOS
 from guards.talos.ports import NotConnected, Unproven
+from tests.support.simulator.hosts import Host, Running, SideroHosts
 
 T = TypeVar("T")
 

@@ -7,10 +7,10 @@ from string import Template
 
 import yaml
 
+from ci.reference.commands import anchor, table
 from guards.shared import rules
 from workflows.doctor.catalogue import CHECKS
 from workflows.plan import protection
-from workflows.terminal.manual import anchor, table
 from workflows.verify import findings
 
 HERE = Path(__file__).parent
@@ -49,9 +49,9 @@ def rule_reference() -> str:
 def _read_entries(file: str, tags: set[str]) -> dict[str, Entry]:
     entries = yaml.safe_load((HERE / file).read_text(encoding="utf-8"))
     if missing := tags - entries.keys():
-        raise ValueError(f"workflows/reference/{file} needs an entry for: {', '.join(sorted(missing))}")
+        raise ValueError(f"ci/reference/{file} needs an entry for: {', '.join(sorted(missing))}")
     if unused := entries.keys() - tags:
-        raise ValueError(f"workflows/reference/{file} explains what is not registered: {', '.join(sorted(unused))}")
+        raise ValueError(f"ci/reference/{file} explains what is not registered: {', '.join(sorted(unused))}")
     return {tag: Entry(**fields) for tag, fields in entries.items()}
 
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from workflows.reference import PAGES
+from ci.reference import PAGES
 
 if __name__ == "__main__":
     for name, regenerate in PAGES.items():

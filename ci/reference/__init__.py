@@ -1,20 +1,20 @@
-"""Generation of the documentation's tables and the published schemas from the code: `python -m workflows.reference`."""
+"""Generation of the documentation's tables and the published schemas from the code: `python -m ci.reference`."""
 
 import re
 from collections.abc import Callable, Mapping
 
 import typer
 
+from ci.reference.commands import cli_reference
+from ci.reference.configuration import config_reference
+from ci.reference.examples import example_index
+from ci.reference.exit_codes import exit_code_table
+from ci.reference.python_api import python_api
+from ci.reference.tags import rule_reference
 from guards.shared.hooks import VALUES
 from workflows import site
 from workflows.cli import app
-from workflows.library.page import python_api
 from workflows.live import document
-from workflows.reference.examples import example_index
-from workflows.reference.exit_codes import exit_code_table
-from workflows.reference.tags import rule_reference
-from workflows.site.manual import config_reference
-from workflows.terminal.manual import cli_reference
 
 END = "<!-- End of the generated part. -->\n"
 """Separates a generated reference from the handwritten sections below it."""

@@ -1,7 +1,7 @@
 """Render the table of exit codes in docs/cli.md."""
 
+from ci.reference.commands import table
 from guards.exits import Exit
-from workflows.terminal.manual import table
 
 ENTRIES = {
     Exit.DONE: ("The command succeeded. For a run, the rollout is complete or there was nothing to do.", ""),

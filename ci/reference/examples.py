@@ -3,13 +3,13 @@
 import ast
 from pathlib import Path
 
-from workflows.terminal.manual import table
+from ci.reference.commands import table
 
 ROOT = Path(__file__).parents[2]
 INTRODUCTION = """\
 # Examples
 
-<!-- Generated from the files in examples/ by `python -m workflows.reference`. -->
+<!-- Generated from the files in examples/ by `python -m ci.reference`. -->
 
 These files are in the folder `examples/` of the repository.
 """
