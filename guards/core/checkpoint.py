@@ -25,7 +25,7 @@ Such a suspension has no end time, so this length is assumed.
 """
 
 
-def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
+def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
     """Return the part of the run state that is kept while the Workflow is suspended, such as the start time and
     counters.
 
@@ -37,27 +37,29 @@ def suspended(memory: RunState, wait: Wait, now: datetime) -> RunState:
         "replacement_times", "passed", "control_plane_size", "rounds", "rounds_ended", "preparations", "blamed",
         "connected", "clock", "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
     )  # fmt: skip
-    carried = {name: getattr(memory, name) for name in kept}
-    return RunState(**carried, suspensions=memory.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)
+    carried = {name: getattr(run_state, name) for name in kept}
+    return RunState(**carried, suspensions=run_state.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)
 
 
-def handed_back(memory: RunState, now: datetime) -> RunState:
+def handed_back(run_state: RunState, now: datetime) -> RunState:
     """Return the run state to save when the Workflow's `wait` step exits.
 
     The run's next pod restores this state, even if that pod is a retry of the `wait` step.
     """
-    kept = suspended(memory, Wait("next", "", until=now), now)
-    return replace(kept, suspensions=memory.suspensions, suspended_approval=memory.suspended_approval)
+    kept = suspended(run_state, Wait("next", "", until=now), now)
+    return replace(kept, suspensions=run_state.suspensions, suspended_approval=run_state.suspended_approval)
 
 
-def lasting_part(memory: RunState) -> RunState:
+def lasting_part(run_state: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
     A machine's lifecycle stage is included only while the machine is starting, deleting or down.
     """
-    kept: dict[str, Any] = {one.name: getattr(memory, one.name) for one in fields(RunState) if one.metadata["lasting"]}
+    kept: dict[str, Any] = {
+        one.name: getattr(run_state, one.name) for one in fields(RunState) if one.metadata["lasting"]
+    }
     on_the_way = {
-        uid: one for uid, one in memory.milestones.items() if one.rank != Rank.READY or uid in memory.down_since
+        uid: one for uid, one in run_state.milestones.items() if one.rank != Rank.READY or uid in run_state.down_since
     }
     return RunState(**{**kept, "milestones": on_the_way})
 
@@ -71,7 +73,7 @@ def same(one: RunState, other: RunState) -> bool:
     )
 
 
-def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
+def resumed(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:
     """Return the saved run state for a new pod, with its timers corrected for the gap since the previous pod's last
     Lease renewal.
 
@@ -79,20 +81,20 @@ def resumed(memory: RunState, renewed_at: datetime, now: datetime) -> RunState:
     it counts as between zero and LONGEST_GAP. Such a gap also resets the measured ages of objects, and how long
     machines have been unreachable.
     """
-    if memory.suspended_until is not None:
-        return replace(memory, suspended_until=None)
+    if run_state.suspended_until is not None:
+        return replace(run_state, suspended_until=None)
     gap = now - renewed_at
     counted = min(max(gap, timedelta(0)), LONGEST_GAP)
     if gap == counted:
-        return memory
-    moved = _moved(memory, gap - counted)
+        return run_state
+    moved = _moved(run_state, gap - counted)
     odd = gap > LONGEST_GAP or gap < -SHARPEST
     return replace(moved, ages_since=now, silent_since={}) if odd else moved
 
 
-def _moved(memory: RunState, by: timedelta) -> RunState:
+def _moved(run_state: RunState, by: timedelta) -> RunState:
     ours = [one.name for one in fields(RunState) if one.metadata["lasting"] and not one.metadata["server_time"]]
-    return replace(memory, **{name: _shifted(getattr(memory, name), by) for name in ours})
+    return replace(run_state, **{name: _shifted(getattr(run_state, name), by) for name in ours})
 
 
 def _shifted(value: Any, by: timedelta) -> Any:

@@ -172,7 +172,7 @@ class LeaseState:
     """`RunState.last_copies` of the last run. It is also stored outside `progress`, which an operator may discard."""
 
 
-def with_history(memory: RunState, ledger: LeaseState) -> RunState:
+def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     """Return the run state, extended with data that earlier runs stored in the Lease.
 
     The data is how long each pool's replacements took, and the pools whose soak time or health checks an older release
@@ -181,18 +181,22 @@ def with_history(memory: RunState, ledger: LeaseState) -> RunState:
     inherits what is known about the API server's clock, how long machines were seen down, which of them may
     hold a last copy, and which hosts are yet to be wiped.
     """
-    paces = {pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in ledger.paces.items() if pace.turn}
-    measured = ledger.progress.replacement_times if ledger.progress else {}
-    unconfirmed = memory.unconfirmed.union(ledger.progress.unconfirmed if ledger.progress else ())
-    blamed = {**(ledger.progress.blamed if ledger.progress else {}), **memory.blamed}
-    times = {**paces, **measured, **memory.replacement_times}
-    if ledger.progress and memory.looked_at is None:
-        memory = replace(memory, clock=ledger.progress.clock, downtimes=ledger.progress.downtimes)
-    if ledger.progress and not memory.freed_hosts:
-        earlier = ledger.progress
-        memory = replace(memory, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
-    copies = memory.last_copies.union(ledger.last_copies, ledger.progress.last_copies if ledger.progress else ())
-    return replace(memory, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed, last_copies=copies)
+    paces = {
+        pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in lease_state.paces.items() if pace.turn
+    }
+    measured = lease_state.progress.replacement_times if lease_state.progress else {}
+    unconfirmed = run_state.unconfirmed.union(lease_state.progress.unconfirmed if lease_state.progress else ())
+    blamed = {**(lease_state.progress.blamed if lease_state.progress else {}), **run_state.blamed}
+    times = {**paces, **measured, **run_state.replacement_times}
+    if lease_state.progress and run_state.looked_at is None:
+        run_state = replace(run_state, clock=lease_state.progress.clock, downtimes=lease_state.progress.downtimes)
+    if lease_state.progress and not run_state.freed_hosts:
+        earlier = lease_state.progress
+        run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
+    copies = run_state.last_copies.union(
+        lease_state.last_copies, lease_state.progress.last_copies if lease_state.progress else ()
+    )
+    return replace(run_state, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed, last_copies=copies)
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
@@ -208,75 +212,77 @@ def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | 
     return replace(found, earlier=None) if found else None
 
 
-def has_ended(ledger: LeaseState, run: str) -> bool:
+def has_ended(lease_state: LeaseState, run: str) -> bool:
     """Return whether this run has recorded its result in the Lease."""
-    return ledger.outcome is not None and ledger.outcome.run == run and ledger.outcome.exit is not None
+    return lease_state.outcome is not None and lease_state.outcome.run == run and lease_state.outcome.exit is not None
 
 
-def is_under_way(ledger: LeaseState, run: str) -> bool:
+def is_under_way(lease_state: LeaseState, run: str) -> bool:
     """Return whether a step of this run has already supervised the rollout, and the run has not ended."""
-    return bool(run) and ledger.progress_run == run and not has_ended(ledger, run)
+    return bool(run) and lease_state.progress_run == run and not has_ended(lease_state, run)
 
 
-def figures(ledger: LeaseState, run: str) -> dict[str, int]:
+def figures(lease_state: LeaseState, run: str) -> dict[str, int]:
     """Return the run's metrics: machines replaced, most machines down at once, and remediation actions."""
-    progress = ledger.progress if ledger.progress_run == run else None
+    progress = lease_state.progress if lease_state.progress_run == run else None
     return {
         "replaced": progress.replaced if progress else 0,
         "down": progress.most_down if progress else 0,
-        "acts": sum(act.run == run and not act.given_back for act in ledger.acts),
+        "acts": sum(act.run == run and not act.given_back for act in lease_state.acts),
     }
 
 
-def with_act(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
+def with_act(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
     """Return the Lease state with a reboot or delete added to it.
 
     Assert that this machine has not had the same action before.
     """
-    before = act_on(ledger, act.uid, act.action)
+    before = act_on(lease_state, act.uid, act.action)
     assert before is None, f"once-only: second {act}, after {before}"
-    return replace(ledger, acts=(*ledger.acts, act))
+    return replace(lease_state, acts=(*lease_state.acts, act))
 
 
-def settled(ledger: LeaseState, act: RemediationRecord, state: State) -> LeaseState:
+def settled(lease_state: LeaseState, act: RemediationRecord, state: State) -> LeaseState:
     """Return the Lease state with this action's state changed."""
-    changed = tuple(replace(a, state=state) if _is(a, act) else a for a in ledger.acts)
-    return replace(ledger, acts=changed)
+    changed = tuple(replace(a, state=state) if _is(a, act) else a for a in lease_state.acts)
+    return replace(lease_state, acts=changed)
 
 
 def _is(one: RemediationRecord, other: RemediationRecord) -> bool:
     return (one.uid, one.action, one.at) == (other.uid, other.action, other.at)
 
 
-def act_on(ledger: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
+def act_on(lease_state: LeaseState, uid: str, action: Action) -> RemediationRecord | None:
     """Return the record of the machine's reboot or delete (`action`), or None.
 
     Each action is taken at most once per machine, not counting reboots that Talos refused.
     """
-    return next((act for act in ledger.acts if act.uid == uid and act.action is action and not act.given_back), None)
+    return next(
+        (act for act in lease_state.acts if act.uid == uid and act.action is action and not act.given_back), None
+    )
 
 
-def refusals(ledger: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
+def refusals(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
     """Return the reboots of this machine that Talos refused, oldest first."""
-    return tuple(act for act in ledger.acts if act.uid == uid and act.given_back)
+    return tuple(act for act in lease_state.acts if act.uid == uid and act.given_back)
 
 
-def open_act(ledger: LeaseState) -> RemediationRecord | None:
-    return next((act for act in ledger.acts if act.open), None)
+def open_act(lease_state: LeaseState) -> RemediationRecord | None:
+    return next((act for act in lease_state.acts if act.open), None)
 
 
-def spent(ledger: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
+def spent(lease_state: LeaseState, snapshot: Snapshot) -> tuple[RemediationRecord, ...]:
     """Return the remediation actions that count against the remediation budget.
 
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
     """
     live = {pool.uid: pool.generation for pool in snapshot.pools}
     since = snapshot.taken_at - BUDGET_PERIOD
-    counted = (act for act in ledger.acts if not act.given_back)
+    counted = (act for act in lease_state.acts if not act.given_back)
     return tuple(act for act in counted if act.at > since or live.get(act.pool) == act.generation)
 
 
-def pruned(ledger: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
+def pruned(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> LeaseState:
     """Return the Lease state without the records of reboots and deletes that are no longer needed.
 
     A record is dropped once its machine is gone and it no longer counts against the remediation budget. `gone` holds
@@ -284,17 +290,17 @@ def pruned(ledger: LeaseState, snapshot: Snapshot, gone: Collection[str]) -> Lea
     that a label was edited.
     """
     since = snapshot.taken_at - BUDGET_PERIOD
-    counted = spent(ledger, snapshot)
-    acts = tuple(a for a in ledger.acts if a.open or a in counted or a.at > since or a.uid not in gone)
-    return replace(ledger, acts=acts)
+    counted = spent(lease_state, snapshot)
+    acts = tuple(a for a in lease_state.acts if a.open or a in counted or a.at > since or a.uid not in gone)
+    return replace(lease_state, acts=acts)
 
 
-def withdrawn(ledger: LeaseState, act: RemediationRecord) -> LeaseState:
+def withdrawn(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
     """Return the Lease state without the record of `act`, a reboot or delete that was planned but definitely never
     sent.
     """
     assert act.state is State.INTENDED
-    return replace(ledger, acts=tuple(a for a in ledger.acts if not _is(a, act)))
+    return replace(lease_state, acts=tuple(a for a in lease_state.acts if not _is(a, act)))
 
 
 def generations(snapshot: Snapshot) -> dict[str, int]:

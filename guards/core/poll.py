@@ -27,7 +27,7 @@ class Poll(Facts):
     """The input of a rule: the cluster snapshot, the run state and the run's parameters."""
 
     snapshot: Snapshot
-    memory: RunState
+    run_state: RunState
     """The run state, already updated with this poll."""
     parameters: Parameters
 
@@ -112,7 +112,7 @@ class Poll(Facts):
         Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
         consecutive polls.
         """
-        poll = replace(self, memory=replace(self.memory, **streaks))
+        poll = replace(self, run_state=replace(self.run_state, **streaks))
         poll.worked_out.update(self.worked_out)
         return poll
 
@@ -143,8 +143,8 @@ def age(instant: datetime, poll: Poll) -> timedelta:
     A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
     """
     found = poll.snapshot.server_time - instant
-    if poll.memory.ages_since is not None:
-        found = min(found, poll.now - poll.memory.ages_since)
+    if poll.run_state.ages_since is not None:
+        found = min(found, poll.now - poll.run_state.ages_since)
     return max(found, timedelta(0))
 
 
@@ -155,8 +155,8 @@ def is_young(machine: Machine, poll: Poll) -> bool:
     """
     has_died = bool(machine.node) and machine.kubelet_silent
     began_at = machine.created_at
-    if machine.node_never_ready and poll.memory.host_awaited_at:  # it could not start before it had a host
-        began_at = max(began_at, poll.memory.host_awaited_at)
+    if machine.node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
+        began_at = max(began_at, poll.run_state.host_awaited_at)
     return not has_died and age(began_at, poll) < poll.progress_timeout(machine.scope)
 
 

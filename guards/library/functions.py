@@ -108,14 +108,14 @@ class _Reader:
     lease: LeaseLock
     prober: Prober | None
     clock: Clock
-    memory: RunState | None = None
+    run_state: RunState | None = None
 
     def poll(self) -> Poll:
         snapshot = self.observer.poll(self.observer.kinds)
         if self.prober:
             snapshot = self.prober.with_results(snapshot)
-        poll = advance(self.memory or RunState(started_at=snapshot.taken_at), snapshot, self.observer.parameters)
-        self.memory = poll.memory
+        poll = advance(self.run_state or RunState(started_at=snapshot.taken_at), snapshot, self.observer.parameters)
+        self.run_state = poll.run_state
         return poll
 
 

@@ -25,7 +25,7 @@ class Forecaster:
         deadline = poll.parameters.deadline or self.session.argo_deadline
         self._findings = [
             *past_the_deadline(poll, deadline, active_time(poll)),
-            *fills_the_workflow(poll, poll.memory.replaced),
+            *fills_the_workflow(poll, poll.run_state.replaced),
         ]
         unannounced = [finding for finding in self._findings if finding.key not in self._logged]
         for finding in unannounced:

@@ -92,7 +92,7 @@ class HostKeeper:
             for host in reboots.due_hosts(poll):
                 poll = self._attend(poll, host)
             self._tried_at = self.clock.now()
-            if any(host.storage_risks != poll.memory.freed_hosts[host.server].storage_risks for host in watched):
+            if any(host.storage_risks != poll.run_state.freed_hosts[host.server].storage_risks for host in watched):
                 within = AT_ONCE
         return poll, replace(verdict, poll_within=min(verdict.poll_within, within))
 
@@ -197,7 +197,7 @@ class HostKeeper:
             boot_time=answer.boot_time,
             obstacle="it has not acted on an earlier reboot request" if host.reboots else "",
         )
-        if not self.session.store(self.session.ledger(with_host(poll, recorded))):
+        if not self.session.store(self.session.lease_state(with_host(poll, recorded))):
             raise Withheld("the request could not be recorded in the Lease")
         return recorded
 
@@ -212,7 +212,7 @@ def _follows(poll: Poll) -> bool:
 
 
 def _identified(poll: Poll) -> bool:
-    return any(host.installation and host.stage is HostStage.IN_USE for host in poll.memory.freed_hosts.values())
+    return any(host.installation and host.stage is HostStage.IN_USE for host in poll.run_state.freed_hosts.values())
 
 
 def _is_due(last: datetime | None, poll: Poll) -> bool:

@@ -19,16 +19,16 @@ def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters:
     try:
         if not lock.is_ours() or lock.acquire(first_pod=False):
             return ""
-        progress = lock.ledger.progress
+        progress = lock.lease_state.progress
         if progress is None or all(host.permitted is not None for host in progress.freed_hosts.values()):
             return ""
         poll = advance(progress, Observer(cluster, clock, parameters).poll(), parameters)
         hosts = dict(progress.freed_hosts)
         for server, host in progress.freed_hosts.items():
-            seen = poll.memory.freed_hosts.get(server)
+            seen = poll.run_state.freed_hosts.get(server)
             if seen and seen.machine == host.machine:
                 hosts[server] = replace(host, permitted=seen.permitted)
-        lock.write(replace(lock.ledger, progress=replace(progress, freed_hosts=hosts)))
+        lock.write(replace(lock.lease_state, progress=replace(progress, freed_hosts=hosts)))
     except (KubeError, Lost, Unreadable) as error:
         return f"a freed host may need a reboot by hand, because the last departure could not be recorded: {error}"
     return ""

@@ -179,7 +179,7 @@ def supervise(
 
     `first` is the step's initial snapshot.
     """
-    memory = session.begin(first)
+    run_state = session.begin(first)
     snapshot = first
     scope = session.step
     announced: set[str] = set()
@@ -187,13 +187,13 @@ def supervise(
     recorded: dict[str, Observed] | None = None
     gatekeeper, host_keeper = _keepers(poller, session)
     while True:
-        poll = forecaster.announce(advance(session.caught_up(memory), snapshot, poller.observer.parameters))
-        if poll.memory.progress != memory.progress:
+        poll = forecaster.announce(advance(session.caught_up(run_state), snapshot, poller.observer.parameters))
+        if poll.run_state.progress != run_state.progress:
             poller.observer.pace.forgive()
         if gatekeeper is not None:
             poll = gatekeeper.with_workflow(poll)
             if poller.prober and needs_current_preconditions(poll, scope):
-                memory = poll.memory
+                run_state = poll.run_state
                 snapshot = poller.poll(whole=True)
                 continue
             poll = with_rounds(poll, scope)
@@ -202,7 +202,9 @@ def supervise(
         poll = with_waits(poll, scope)
         before = recorded
         recorded = observe(poll)
-        poller.journal.record(changes(poll.now, before, recorded), poll.memory.replaced, poll.memory.updated_machines)
+        poller.journal.record(
+            changes(poll.now, before, recorded), poll.run_state.replaced, poll.run_state.updated_machines
+        )
         verdict = decide(poll, scope)
         poll, verdict = _after_decision(poll, verdict, gatekeeper, host_keeper, remediator)
         ending = without_rounds(poll, verdict.sentence) if verdict.exit is not None else None
@@ -219,7 +221,7 @@ def supervise(
             poll = forecaster.repeat(notifier.after_poll(poll, verdict))
         rest(poller, session, poll, verdict.poll_within)
         also = gatekeeper.renewal.to_relist() if gatekeeper else frozenset()
-        memory = poll.memory
+        run_state = poll.run_state
         snapshot = poller.poll(whole=verdict.relist, also=also)
 
 

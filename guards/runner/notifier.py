@@ -76,7 +76,7 @@ class Notifier:
 
         Return the poll with a run state that records which were delivered.
         """
-        return self.tell(poll, (*first, *news(poll, verdict, self._session.step, self._session.fence.ledger.acts)))
+        return self.tell(poll, (*first, *news(poll, verdict, self._session.step, self._session.fence.lease_state.acts)))
 
     def tell(self, poll: Poll, messages: Iterable[Message]) -> Poll:
         """Send those of the messages that have not been delivered, and return the poll with the deliveries noted."""
@@ -106,11 +106,11 @@ class Notifier:
 
         Otherwise the Workflow's final `report` step sends it.
         """
-        if has_ended(self._session.fence.ledger, self._session.parameters.workflow_uid):
+        if has_ended(self._session.fence.lease_state, self._session.parameters.workflow_uid):
             self._tell(poll, last_message(poll.parameters, result, poll.now))
 
     def _tell(self, poll: Poll, message: Message) -> Poll:
-        delivered = poll.memory.told
+        delivered = poll.run_state.told
         if delivered.get(message.id):
             self._refresh(poll.now, message)
             return poll
@@ -139,25 +139,25 @@ class Notifier:
         self._why_not = why_not
 
     def _noted(self, poll: Poll, message: Message, *, arrived: bool) -> Poll:
-        memory = replace(poll.memory, told={**poll.memory.told, message.id: arrived})
+        run_state = replace(poll.run_state, told={**poll.run_state.told, message.id: arrived})
         if self._session.fence.held:
-            self._session.store(replace(self._session.fence.ledger, progress=lasting_part(memory)))
-        return replace(poll, memory=memory)
+            self._session.store(replace(self._session.fence.lease_state, progress=lasting_part(run_state)))
+        return replace(poll, run_state=run_state)
 
 
 def tell_end(
-    clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, ledger: LeaseState | None
+    clock: Clock, receiver: Receiver, parameters: Parameters, result: Result, lease_state: LeaseState | None
 ) -> str:
     """Send the run's final notification, with its result. The `report` step calls this.
 
-    Nothing is sent if the run had nothing to do, or if `ledger` shows that an earlier step delivered the notification.
-    `ledger` is the state stored in the Lease, or None if it is unreadable.
+    Nothing is sent if the run had nothing to do, or if `lease_state` shows that an earlier step delivered it.
+    `lease_state` is the state stored in the Lease, or None if it is unreadable.
 
     If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
     message = last_message(parameters, result, clock.now())
-    ours = ledger is not None and ledger.progress_run == parameters.workflow_uid
-    delivered = ledger.progress.told if ledger and ledger.progress and ours else {}
+    ours = lease_state is not None and lease_state.progress_run == parameters.workflow_uid
+    delivered = lease_state.progress.told if lease_state and lease_state.progress and ours else {}
     arrived = delivered.get(message.id, False)
     # Alertmanager loses an alert if it restarts before group_wait is over, and nothing runs after this to repeat it.
     keep_sending = _forgets(receiver) and message.urgent

@@ -34,14 +34,14 @@ class OwnWorkflow:
         self.is_unreadable = False
         self.has_ended = bool(why_not_running(workflow, poll.parameters, str(self.session.step)))
         state = replace(
-            poll.memory.workflow,
+            poll.run_state.workflow,
             suspended=is_suspended(workflow),
             is_stopping=stops_after_machine(workflow),
             display=display,
         )
-        if state == poll.memory.workflow:
+        if state == poll.run_state.workflow:
             return poll  # it keeps what has been computed from it
-        return replace(poll, memory=replace(poll.memory, workflow=state))
+        return replace(poll, run_state=replace(poll.run_state, workflow=state))
 
     def require_running(self) -> None:
         """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""

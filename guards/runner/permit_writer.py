@@ -105,12 +105,12 @@ class PermitWriter:
         return replace(gate, permits=tuple(permits))
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
-        return poll.memory.last_copies <= self.session.fence.ledger.last_copies
+        return poll.run_state.last_copies <= self.session.fence.lease_state.last_copies
 
     def _lease_has_installations(self, poll: Poll) -> bool:
-        progress = self.session.fence.ledger.progress
+        progress = self.session.fence.lease_state.progress
         stored = {host.installation for host in progress.freed_hosts.values()} if progress else set()
-        return all(host.installation in stored for host in poll.memory.freed_hosts.values() if host.installation)
+        return all(host.installation in stored for host in poll.run_state.freed_hosts.values() if host.installation)
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
         event = PermitChanged(poll.now, granted, permit.kind, permit.name, permit.floor)

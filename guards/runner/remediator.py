@@ -75,13 +75,13 @@ class Remediator:
         if verdict.exit is Exit.TIMED_OUT and self._against:
             return poll, verdict.adding(*self._against)
         watched = suspects(poll.snapshot, self.step)
-        if verdict.exit is not None or not (watched or open_act(self.session.fence.ledger)):
+        if verdict.exit is not None or not (watched or open_act(self.session.fence.lease_state)):
             self._against = ()
             return poll, verdict
         answers = self._ask(poll)
-        poll = replace(poll, memory=note_answers(poll.memory, answers, watched, poll.now))
+        poll = replace(poll, run_state=note_answers(poll.run_state, answers, watched, poll.now))
         self._settle(poll, answers)
-        advice = advise(poll, self.session.fence.ledger, self.step, answers)
+        advice = advise(poll, self.session.fence.lease_state, self.step, answers)
         findings = advice.findings
         if advice.order is not None:
             poll, finding = self._try(advice.order, poll)
@@ -98,7 +98,7 @@ class Remediator:
         """
         self._answers, self._against = None, ()
         unasked = Round(poll.now, {}, {})
-        poll = replace(poll, memory=note_answers(poll.memory, unasked, (), poll.now))
+        poll = replace(poll, run_state=note_answers(poll.run_state, unasked, (), poll.now))
         finding = Finding("credential", f"remediation is disabled: {why}")
         if verdict.exit is not None:
             return poll, verdict.adding(finding)
@@ -116,12 +116,12 @@ class Remediator:
 
         An earlier pod may have sent the action.
         """
-        ledger = self.session.fence.ledger
-        act = open_act(ledger)
+        lease_state = self.session.fence.lease_state
+        act = open_act(lease_state)
         if act is None or not self.session.fence.held:
             return
         state = proof_of(act, poll, answers)
-        if state is not act.state and self.session.store(settled(ledger, act, state)):
+        if state is not act.state and self.session.store(settled(lease_state, act, state)):
             self.journal.line(poll.now, Finding("act", str(replace(act, state=state))))
 
     # -- acting
@@ -134,7 +134,7 @@ class Remediator:
         try:
             with self._channel(order) as channel:
                 answers = self._answers = self.talos.ask(targets(poll, self.step))
-                order, snapshot = self._again(order, poll.memory, answers)
+                order, snapshot = self._again(order, poll.run_state, answers)
                 latest = replace(poll, snapshot=snapshot)
                 pool = next(p for p in snapshot.pools_of(order.machine.scope) if p.name == order.machine.pool)
                 self._fence(order, pool)
@@ -147,10 +147,10 @@ class Remediator:
             raise  # a revoked permission ends the run
         except (KubeError, Lost, TalosError) as error:
             return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
-        memory = acted(poll.memory, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}")
-        self.session.store(settled(self.session.ledger(replace(latest, memory=memory)), act, state))
+        run_state = acted(poll.run_state, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}")
+        self.session.store(settled(self.session.lease_state(replace(latest, run_state=run_state)), act, state))
         announce(self.cluster, self.clock, self.parameters, latest.snapshot, replace(act, state=state))
-        return replace(poll, memory=memory), Finding("act", f"{replace(act, state=state)}: {order.why}")
+        return replace(poll, run_state=run_state), Finding("act", f"{replace(act, state=state)}: {order.why}")
 
     @contextmanager
     def _channel(self, order: Order) -> Iterator[Channel | None]:
@@ -173,14 +173,14 @@ class Remediator:
         finally:
             channel.close()
 
-    def _again(self, order: Order, memory: RunState, answers: Round) -> tuple[Order, Snapshot]:
+    def _again(self, order: Order, run_state: RunState, answers: Round) -> tuple[Order, Snapshot]:
         """Reread the cluster, and confirm that a planned reboot or delete is still the right action.
 
         Raise Withheld if the decision has changed, or if the machine has rebooted meanwhile.
         """
-        poll = advance(memory, self.relist(), self.parameters)
-        poll = replace(poll, memory=note_answers(poll.memory, answers, (order.machine,), poll.now))
-        advice = advise(poll, self.session.fence.ledger, self.step, answers)
+        poll = advance(run_state, self.relist(), self.parameters)
+        poll = replace(poll, run_state=note_answers(poll.run_state, answers, (order.machine,), poll.now))
+        advice = advise(poll, self.session.fence.lease_state, self.step, answers)
         again = advice.order
         if again is None or (again.machine.uid, again.rung.action) != (order.machine.uid, order.rung.action):
             raise Withheld(_listed(advice.findings) or "it has just made progress")
@@ -221,7 +221,7 @@ class Remediator:
             boot_time=order.rung.boot_time,
             why=order.why,
         )
-        if not self.session.store(with_act(self.session.ledger(poll), act)):
+        if not self.session.store(with_act(self.session.lease_state(poll), act)):
             raise Withheld("the action could not be recorded in the Lease")
         return act
 
@@ -235,7 +235,7 @@ class Remediator:
             self._withdraw(act)
             raise Withheld("the safety checks expired before the call")
         try:
-            assert_before_act(order, poll, answers, self.session.fence.ledger)
+            assert_before_act(order, poll, answers, self.session.fence.lease_state)
         except Violated:
             self._withdraw(act)
             raise
@@ -245,7 +245,7 @@ class Remediator:
 
         The write is a compare-and-swap. If it fails, the record stays and counts against the remediation budget.
         """
-        self.session.store(withdrawn(self.session.fence.ledger, act))
+        self.session.store(withdrawn(self.session.fence.lease_state, act))
 
     def _send(self, order: Order, act: RemediationRecord, channel: Channel | None) -> State:
         """Send the reboot or delete request, and return whether it was sent, was refused or has an unknown outcome.
@@ -259,7 +259,7 @@ class Remediator:
                 machine, namespace = order.machine, self.parameters.cluster_namespace
                 self.cluster.delete(MACHINE, namespace, machine.name, machine.uid, machine.resource_version)
         except Forbidden:
-            self.session.store(settled(self.session.fence.ledger, act, State.REFUSED))
+            self.session.store(settled(self.session.fence.lease_state, act, State.REFUSED))
             raise
         except (Refused, Conflict, Invalid):
             return State.REFUSED

@@ -137,18 +137,18 @@ def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameter
     while True:
         try:
             lease = _lease(cluster, parameters)
-            memory, now = _memory(lease, parameters), clock.now()
+            run_state, now = _run_state(lease, parameters), clock.now()
             if (current := text(lease, "spec", "renewTime")) != renewal:
                 renewal, renewed = current, now
-            ending = is_first or memory is None or memory.rounds_ended
+            ending = is_first or run_state is None or run_state.rounds_ended
             phase = _step_phase(cluster, parameters) if ending or now - renewed >= SILENCE else ""
             if phase:  # the step may have written its last rounds since the Lease was read
-                memory = _memory(_lease(cluster, parameters), parameters)
+                run_state = _run_state(_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:
             journal.say(clock.now(), f"poll failed: {error}; retrying")
         else:
             is_first = False
-            yield Seen(memory.rounds if memory else (), phase)
+            yield Seen(run_state.rounds if run_state else (), phase)
         clock.wait(min(max((clock.now() - began) / 10, SHORTEST), LONGEST).total_seconds())
 
 
@@ -158,10 +158,10 @@ def _lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
     return {}
 
 
-def _memory(lease: Object, parameters: RoundParameters) -> RunState | None:
+def _run_state(lease: Object, parameters: RoundParameters) -> RunState | None:
     with suppress(Malformed):  # the supervising step reports a malformed Lease
-        ledger = lease_state_of(lease)
-        return ledger.progress if ledger.progress_run == parameters.workflow_uid else None
+        lease_state = lease_state_of(lease)
+        return lease_state.progress if lease_state.progress_run == parameters.workflow_uid else None
     return None
 
 

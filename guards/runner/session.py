@@ -69,7 +69,7 @@ class LeaseSession:
 
     def summary_of_acts(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
-        acts = [str(act) for act in self.fence.ledger.acts if act.run == self.parameters.workflow_uid]
+        acts = [str(act) for act in self.fence.lease_state.acts if act.run == self.parameters.workflow_uid]
         return f"this run did: {', '.join(acts)}" if acts else ""
 
     def inherit(self, stored: LeaseState) -> None:
@@ -91,27 +91,29 @@ class LeaseSession:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
         return replace(self._stored_or_new(first), workflow=self.workflow)
 
-    def caught_up(self, memory: RunState) -> RunState:
+    def caught_up(self, run_state: RunState) -> RunState:
         """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
         found, self._unseen = self._unseen, frozenset()
-        return replace(memory, last_copies=memory.last_copies | found) if found else memory
+        return replace(run_state, last_copies=run_state.last_copies | found) if found else run_state
 
     def _stored_or_new(self, first: Snapshot) -> RunState:
         self._acquire()
-        ledger = self.fence.ledger
-        under_way = is_under_way(ledger, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
-        if not self.fence.held or ledger.progress is None or not under_way:
-            return with_history(RunState(started_at=first.taken_at), ledger if self.fence.held else self.fence.found)
+        lease_state = self.fence.lease_state
+        under_way = is_under_way(lease_state, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
+        if not self.fence.held or lease_state.progress is None or not under_way:
+            return with_history(
+                RunState(started_at=first.taken_at), lease_state if self.fence.held else self.fence.found
+            )
         if self.fence.renewed_at is None:
             return RunState(started_at=first.taken_at, forgetful=True)
-        memory = resumed(ledger.progress, self.fence.renewed_at, first.taken_at)
-        if memory.forgetful:
+        run_state = resumed(lease_state.progress, self.fence.renewed_at, first.taken_at)
+        if run_state.forgetful:
             self._say(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
             )
-        if ledger.progress_step == str(self.step) or not memory.progress:
-            return memory
-        return acted(memory, self.step, first.taken_at, f"waiting for {self.step} began")
+        if lease_state.progress_step == str(self.step) or not run_state.progress:
+            return run_state
+        return acted(run_state, self.step, first.taken_at, f"waiting for {self.step} began")
 
     def renew_and_store(self, poll: Poll) -> None:
         """Renew the Lease if RENEW_EVERY has passed since the last renewal, and store the run state in it if that has
@@ -125,8 +127,8 @@ class LeaseSession:
         if due:
             self._written_at = now
             self._acquire()
-        if self.fence.held and (due or self._stored is None or not same(lasting_part(poll.memory), self._stored)):
-            self.store(self.ledger(poll))
+        if self.fence.held and (due or self._stored is None or not same(lasting_part(poll.run_state), self._stored)):
+            self.store(self.lease_state(poll))
 
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.
@@ -134,20 +136,20 @@ class LeaseSession:
         Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
-        return self._store_last(replace(self.ledger(poll), outcome=self._outcome(poll, result)))
+        return self._store_last(replace(self.lease_state(poll), outcome=self._outcome(poll, result)))
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
         """Store the state that the next pod needs after the run is suspended.
 
         A suspended run keeps both the Lease and its Argo mutex.
         """
-        memory = suspended(poll.memory, wait, poll.snapshot.server_time)
-        self._store_last(replace(self.ledger(poll), progress=memory))
+        run_state = suspended(poll.run_state, wait, poll.snapshot.server_time)
+        self._store_last(replace(self.lease_state(poll), progress=run_state))
 
     def _store_last(self, last: LeaseState) -> str:
         until = self._clock.now() + OUTCOME_TIMEOUT
         while self.fence.held:
-            if self.store(replace(last, acts=self.fence.ledger.acts)):
+            if self.store(replace(last, acts=self.fence.lease_state.acts)):
                 return ""
             if self._clock.now() >= until:
                 tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
@@ -155,31 +157,31 @@ class LeaseSession:
             self._clock.wait(OUTCOME_RETRY)
         return ""
 
-    def store(self, ledger: LeaseState) -> bool:
+    def store(self, lease_state: LeaseState) -> bool:
         """Write the state to the Lease. Return False if the write failed or its outcome is unknown."""
         try:
-            self.fence.write(ledger)
+            self.fence.write(lease_state)
         except (KubeError, Lost) as error:
             self._say(f"{error}; remediation is suspended until it is acquired")
             return False
-        self._stored = ledger.progress
-        if not fits(ledger):
+        self._stored = lease_state.progress
+        if not fits(lease_state):
             self._say(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
             )
         return True
 
-    def ledger(self, poll: Poll) -> LeaseState:
+    def lease_state(self, poll: Poll) -> LeaseState:
         """Return the state to store in the Lease, updated with the run state from this poll."""
         gone = [uid for uid, one in self._absent.items() if one.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
         return replace(
-            pruned(self.fence.ledger, poll.snapshot, gone),
+            pruned(self.fence.lease_state, poll.snapshot, gone),
             progress_run=self.parameters.workflow_uid,
             progress_step=str(self.step),
-            progress=lasting_part(poll.memory),
+            progress=lasting_part(poll.run_state),
             outcome=self._outcome(poll, None),
-            paces=learnt(self.fence.ledger.paces, poll),
-            last_copies=poll.memory.last_copies | self._unseen,
+            paces=learnt(self.fence.lease_state.paces, poll),
+            last_copies=poll.run_state.last_copies | self._unseen,
         )
 
     def _count_absent(self, snapshot: Snapshot) -> None:
@@ -187,7 +189,7 @@ class LeaseSession:
             return
         self._looked_at = snapshot.taken_at
         there = {machine.uid for machine in snapshot.machines}
-        absent = {act.uid for act in self.fence.ledger.acts} - there
+        absent = {act.uid for act in self.fence.lease_state.acts} - there
         self._absent = {uid: longer(self._absent.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
@@ -204,7 +206,9 @@ class LeaseSession:
             exit=None,
             sentence="it did not say how it ended",
             at=self._clock.now(),
-            earlier=unseen(self.fence.ledger.outcome, self.parameters.workflow_uid, [pool.uid for pool in poll.pools]),
+            earlier=unseen(
+                self.fence.lease_state.outcome, self.parameters.workflow_uid, [pool.uid for pool in poll.pools]
+            ),
         )
         return ended_as(last, result) if result and (result.exit is not Exit.DONE or is_last) else last
 
@@ -221,7 +225,7 @@ class LeaseSession:
         if reason:
             self._say(f"{reason}; remediation is suspended until it is acquired")
         else:
-            self._unseen = self.fence.ledger.last_copies
+            self._unseen = self.fence.lease_state.last_copies
 
     def _first_pod(self) -> bool:
         name, namespace = self.parameters.workflow_name, self.parameters.workflow_namespace
@@ -247,8 +251,8 @@ class NoLease:
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
 
-    def caught_up(self, memory: RunState) -> RunState:
-        return memory
+    def caught_up(self, run_state: RunState) -> RunState:
+        return run_state
 
     def renew_and_store(self, poll: Poll) -> None:
         """Do nothing. A step that runs outside a Workflow has no Lease to renew or to store its state in."""

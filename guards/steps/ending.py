@@ -69,12 +69,12 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
         _recall(environment, parameters)
         announce_end(environment.cluster, environment.clock, parameters, result)
     failed.append(release(environment.cluster, environment.clock, parameters, result))
-    ledger = _kept(environment, parameters)
-    environment.journal.count(figures(ledger or LeaseState(), parameters.workflow_uid))
-    if result.exit is not Exit.USAGE and ledger is not None:
-        failed.append(record_ending(environment.cluster, environment.clock, parameters, result, ledger.outcome))
+    lease_state = _kept(environment, parameters)
+    environment.journal.count(figures(lease_state or LeaseState(), parameters.workflow_uid))
+    if result.exit is not Exit.USAGE and lease_state is not None:
+        failed.append(record_ending(environment.cluster, environment.clock, parameters, result, lease_state.outcome))
     if environment.receiver is not None:
-        not_sent = tell_end(environment.clock, environment.receiver, parameters, result, ledger)
+        not_sent = tell_end(environment.clock, environment.receiver, parameters, result, lease_state)
         failed.append(not_sent)
         # Without a next command, as after a lost pod or a crash, the backstop's notification is still news.
         has_command = any(remedy.commands for finding in result.findings for remedy in finding.remedies)

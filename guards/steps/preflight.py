@@ -49,14 +49,14 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     poll = advance(RunState(started_at=snapshot.taken_at, workflow=state), snapshot, parameters)
     needs_admission = leased and bool(parameters.workflow_uid)
     while True:
-        ledger, holder = peek_lease(environment, parameters, poller) if leased else (LeaseState(), None)
+        lease_state, holder = peek_lease(environment, parameters, poller) if leased else (LeaseState(), None)
         if needs_admission and not holder:  # a holder keeps this run from starting, and its own request must stay
             needs_admission = False
-            if unasked := poller.reachable(partial(admit, environment.cluster, poll, ledger.outcome)):
+            if unasked := poller.reachable(partial(admit, environment.cluster, poll, lease_state.outcome)):
                 return unasked
         newer = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
-        result = preflight(poll, ledger, newer, holder)
-        awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
+        result = preflight(poll, lease_state, newer, holder)
+        awaited = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
         if result.decision is Decision.CONVERGED:
             awaited = next((Finding("", each.reason) for each in heartbeats_to_succeed(poll)), None)
         if not awaited:
@@ -72,7 +72,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             return replace(Result.failed(Exit.TIMED_OUT, why), decision=Decision.REFUSED)
         environment.journal.say(poll.now, str(awaited))
         poller.wait(POLL_AGAIN)
-        poll = advance(poll.memory, poller.poll(), parameters)
+        poll = advance(poll.run_state, poller.poll(), parameters)
 
 
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:

@@ -138,10 +138,12 @@ def workflow_state(environment: Environment, parameters: Parameters, poller: Pol
     )
 
 
-def stored_result(environment: Environment, parameters: Parameters, step: str, ledger: LeaseState) -> Result | None:
+def stored_result(
+    environment: Environment, parameters: Parameters, step: str, lease_state: LeaseState
+) -> Result | None:
     """Return the result that an earlier pod of this step stored in the Lease before it died, or None."""
-    last = ledger.outcome
-    if last is None or last.exit is None or not has_ended(ledger, parameters.workflow_uid):
+    last = lease_state.outcome
+    if last is None or last.exit is None or not has_ended(lease_state, parameters.workflow_uid):
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     again = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh

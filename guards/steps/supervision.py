@@ -57,13 +57,13 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     introduce(environment, parameters, "watches while the run waits, grants no permit")
     poller = new_poller(environment, parameters)
     workflow = own_workflow(poller)
-    first, ledger = first_poll(environment, parameters, poller), peek_lease(environment, parameters, poller)[0]
-    if stored := poller.reachable(lambda: stored_result(environment, parameters, WAIT, ledger)):
+    first, lease_state = first_poll(environment, parameters, poller), peek_lease(environment, parameters, poller)[0]
+    if stored := poller.reachable(lambda: stored_result(environment, parameters, WAIT, lease_state)):
         return stored
-    under_way, receiver = is_under_way(ledger, parameters.workflow_uid), environment.receiver
-    scope = Scope(ledger.progress_step) if under_way else waiting_scope(workflow)
+    under_way, receiver = is_under_way(lease_state, parameters.workflow_uid), environment.receiver
+    scope = Scope(lease_state.progress_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    session.inherit(ledger)
+    session.inherit(lease_state)
     if under_way:
         poller.reachable(session.take_up)
     notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
@@ -82,20 +82,20 @@ def _supervised(environment: Environment, parameters: Parameters, scope: Scope) 
     leased = has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
     if not first.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
         return Result(Exit.DONE, f"Cluster {first.cluster.name} has no MachineDeployment: no workers to wait for")
-    ledger = peek_lease(environment, parameters, poller)[0] if leased else LeaseState()
-    if stored := poller.reachable(lambda: stored_result(environment, parameters, scope, ledger)):
+    lease_state = peek_lease(environment, parameters, poller)[0] if leased else LeaseState()
+    if stored := poller.reachable(lambda: stored_result(environment, parameters, scope, lease_state)):
         return stored
-    if not is_under_way(ledger, parameters.workflow_uid):  # a run that has started skips these checks
-        refused = _refusal(environment, poller, first, ledger, has_record=leased and in_workflow)
+    if not is_under_way(lease_state, parameters.workflow_uid):  # a run that has started skips these checks
+        refused = _refusal(environment, poller, first, lease_state, has_record=leased and in_workflow)
         if refused:
             return refused
     if not in_workflow:
         return supervise(poller, first, NoLease(scope))
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    session.inherit(ledger)
+    session.inherit(lease_state)
     if not leased:
         session.fence.lost = "the Cluster has no Lease"  # the session then never tries to acquire one
-    if is_under_way(ledger, parameters.workflow_uid):
+    if is_under_way(lease_state, parameters.workflow_uid):
         poller.reachable(session.take_up)
     if first.no_remediation and not only_watches:
         only_watches = first.no_remediation

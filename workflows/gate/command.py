@@ -149,7 +149,7 @@ def approve(
     with which.connected() as client:
         now = reader(client, where).poll()
         asked = approval.approve(client, now, spec, whoami())
-    waits = [each for each in now.poll.memory.waits if each.rule == "approval" and each.key == asked.key]
+    waits = [each for each in now.poll.run_state.waits if each.rule == "approval" and each.key == asked.key]
     _print(
         [
             *(printable(whole(each.finding), 2_000) for each in waits[:1]),

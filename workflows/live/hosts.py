@@ -10,7 +10,7 @@ from workflows.live.situation import Situation
 def freed_hosts(now: Situation) -> list[FreedHost]:
     """Return the recorded hosts that no other Machine has taken since."""
     owners = {machine.server: machine.name for machine in now.poll.snapshot.machines}
-    hosts = now.ledger.progress.freed_hosts.values() if now.ledger.progress else ()
+    hosts = now.lease_state.progress.freed_hosts.values() if now.lease_state.progress else ()
     return [host for host in hosts if owners.get(host.server, host.machine) == host.machine]
 
 

@@ -44,7 +44,7 @@ def not_yet(now: Situation, ways: Iterable[Remedy] = ()) -> tuple[str, ...]:
 
 def deadlocked(now: Situation) -> Iterator[Insight]:
     """Warn of the deadlock that the active run reports, or that a new run would."""
-    stored = [each for each in now.poll.memory.waits if each.rule == "deadlock"]
+    stored = [each for each in now.poll.run_state.waits if each.rule == "deadlock"]
     if stored or (now.live is None and _would_deadlock(now)):
         why = stored[0].reason if stored else "nothing is in progress that could end its hold"
         ways = (
@@ -203,9 +203,9 @@ def _start(now: Situation) -> tuple[Remedy, ...]:
 
 def _awaited_host(now: Situation, record: Replacement) -> FreedHost | None:
     """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
-    if not (now.ledger.progress and reads_servers(now.poll) and is_any_host_awaited(now.poll)):
+    if not (now.lease_state.progress and reads_servers(now.poll) and is_any_host_awaited(now.poll)):
         return None
-    hosts = now.ledger.progress.freed_hosts.values()
+    hosts = now.lease_state.progress.freed_hosts.values()
     return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
 
 
@@ -272,10 +272,10 @@ def _seemed_to_work(now: Situation, record: Replacement) -> bool:
     """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
     if record.pending:
         return False
-    outcome = now.ledger.outcome
+    outcome = now.lease_state.outcome
     if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
         return True
-    waits = now.ledger.progress.waits if now.ledger.progress else ()
+    waits = now.lease_state.progress.waits if now.lease_state.progress else ()
     return any(wait.until for wait in waits) and not any(map(is_failing, waits))
 
 

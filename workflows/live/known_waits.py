@@ -31,8 +31,8 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
         # A run updates its record of an `argo suspend` late, and not at all while it has no pod.
         stored = [wait for wait in lease_state.progress.waits if wait.rule != "suspended"]
         permitted = {permit.uid for permit in outstanding(poll.snapshot)}
-    workflow = replace(poll.memory.workflow, approved=live.approved if live else frozenset())
-    poll = replace(poll, memory=replace(poll.memory, workflow=workflow, observes=True, waits=()))
+    workflow = replace(poll.run_state.workflow, approved=live.approved if live else frozenset())
+    poll = replace(poll, run_state=replace(poll.run_state, workflow=workflow, observes=True, waits=()))
 
     asks_for_approval = live is not None and live.suspension is not None and live.suspension.needs_approval
     known = []
@@ -41,7 +41,7 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
             known.append(replace(wait, remedies=()))
         else:
             known.append(wait)
-    return replace(poll, memory=replace(poll.memory, waits=tuple(known)))
+    return replace(poll, run_state=replace(poll.run_state, waits=tuple(known)))
 
 
 def _unstored_waits(poll: Poll, live: Run | None, stored: list[Wait], permitted: set[str]) -> Iterator[Wait]:
@@ -70,7 +70,7 @@ def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
 
 
 def _as_a_run(poll: Poll) -> Poll:
-    return replace(poll, memory=replace(poll.memory, observes=False, connected=False))  # the Secret may be unread
+    return replace(poll, run_state=replace(poll.run_state, observes=False, connected=False))  # the Secret may be unread
 
 
 def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:

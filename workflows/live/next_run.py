@@ -35,7 +35,7 @@ def continue_command(now: Situation) -> str:
 
 def unacknowledged(now: Situation) -> list[Finding]:
     """Return the earlier run's failures that would block a new run unless it is submitted with `--acknowledge`."""
-    return list(last_run(_with(now.poll, acknowledge=False), now.ledger))
+    return list(last_run(_with(now.poll, acknowledge=False), now.lease_state))
 
 
 def for_advice(now: Situation, poll: Poll) -> Poll:
@@ -46,10 +46,10 @@ def for_advice(now: Situation, poll: Poll) -> Poll:
 def next_refusals(now: Situation) -> list[Finding]:
     """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
     poll = _with(now.poll, acknowledge=True, scope=next_scope(now.poll))
-    result = preflight(poll, now.ledger, None, None)
+    result = preflight(poll, now.lease_state, None, None)
     if result.exit is Exit.DONE:
         return []
-    found = refusals(poll, now.ledger, None) if result.decision is Decision.REFUSED else []
+    found = refusals(poll, now.lease_state, None) if result.decision is Decision.REFUSED else []
     return found or [replace(each, rule="budget-left") for each in result.findings]
 
 

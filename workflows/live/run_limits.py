@@ -21,11 +21,11 @@ def run_limits(now: Situation, deadline: timedelta | None = None) -> Iterator[In
 
 def _findings(now: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
     """`deadline` applies if the steps enforce none. It defaults to that of the installed WorkflowTemplate."""
-    poll = replace(now.in_run_scope, memory=with_history(now.poll.memory, now.ledger))
-    snapshot, run, progress = poll.snapshot, now.live, now.ledger.progress
+    poll = replace(now.in_run_scope, run_state=with_history(now.poll.run_state, now.lease_state))
+    snapshot, run, progress = poll.snapshot, now.live, now.lease_state.progress
     used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
     done = 0
-    if run and progress and now.ledger.progress_run == run.uid:
+    if run and progress and now.lease_state.progress_run == run.uid:
         used -= progress.waited + (snapshot.taken_at - (progress.waiting_since or snapshot.taken_at))
         done = progress.replaced
     left = time_left(now.in_run_scope, now.usual)

@@ -56,7 +56,7 @@ def _stopped_at(now: Situation) -> datetime | None:
     run, stopped_at = now.run, now.record.stopped_at
     if now.record.ending is not Ending.STOPPED or stopped_at is None:
         return (run.ended_at or run.created_at) if run and run.result and run.result.is_stop else None
-    last = now.ledger.outcome
+    last = now.lease_state.outcome
     if last and last.at > stopped_at and (last.exit == Exit.DONE or not knows_stops(now)):
         return stopped_at if run and run.result and run.result.is_stop else None
     return stopped_at
@@ -69,7 +69,7 @@ def to_finish(now: Situation) -> list[Replacement]:
 
 def left_undone(now: Situation) -> list[str]:
     staying = {machine.name for machine in now.poll.snapshot.machines if not is_departing(machine)}
-    preparations = now.ledger.progress.preparations if now.ledger.progress else {}
+    preparations = now.lease_state.progress.preparations if now.lease_state.progress else {}
     unused = {machine: preparation for machine, preparation in preparations.items() if machine in staying}
     return [*undone_steps(now.poll.parameters, replacements_of(now), freed_hosts(now)), *unused_preparations(unused)]
 
@@ -99,7 +99,7 @@ def finishing_prefix(now: Situation) -> str:
 
 def knows_stops(now: Situation) -> bool:
     """Return whether the last run's release can stop after a machine. An earlier one would take every machine."""
-    request, last = now.record.request, now.ledger.outcome
+    request, last = now.record.request, now.lease_state.outcome
     if request is None:
         return False
     if last is None or last.run == request.submission.uid or last.at <= request.began_at:

@@ -46,7 +46,7 @@ def to_pause(poll: Poll) -> tuple[Pool, ...]:
     already blocks its removals.
     """
     snapshot = poll.snapshot
-    if is_unreachable(snapshot) or poll.memory.jumping_since is not None:
+    if is_unreachable(snapshot) or poll.run_state.jumping_since is not None:
         return ()
     if snapshot.cluster.deleting:
         return ()  # all machines are meant to go, and a pause would block the deletion

@@ -51,7 +51,7 @@ def remains(reader: Reader, name: str = "") -> Remains:
     if run is None:
         what = f"no run {name} found" if name else "no finished run found"
         whose = f"for {reader.parameters.cluster_name}; Argo deletes runs after a week"
-        raise NothingLeft(f"{what} {whose}. {remembered(now.ledger, name, now.record)}Next: capi-rollout runs")
+        raise NothingLeft(f"{what} {whose}. {remembered(now.lease_state, name, now.record)}Next: capi-rollout runs")
     if run.live:
         raise NothingLeft(f"run {run.name} has not finished. Next: capi-rollout watch")
     events, unread = _events(reader)

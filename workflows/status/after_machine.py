@@ -56,7 +56,7 @@ def stop_after_machine(cluster: ManagementCluster, now: Situation) -> list[str]:
 def _begun_run(now: Situation) -> Run | None:
     """Return the run to ask. Nothing shows the release of one that has not begun, so that is stopped instead."""
     for run in filter(None, (now.live, *now.queued)):
-        has_begun = is_of_run(now.record, run.uid) or now.ledger.progress_run == run.uid
+        has_begun = is_of_run(now.record, run.uid) or now.lease_state.progress_run == run.uid
         if (has_begun or run.stops_after_machine) and not run.shutdown:
             return run
     return None

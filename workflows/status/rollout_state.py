@@ -42,7 +42,7 @@ def activity(now: Situation, notices: Sequence[Insight]) -> str:
     if run and (state := _why_not_supervising(run)):
         return state
     if moving := _in_transition(now.poll):
-        watched = max(moving, key=lambda machine: bool(run) and machine.scope == now.ledger.progress_step)
+        watched = max(moving, key=lambda machine: bool(run) and machine.scope == now.lease_state.progress_step)
         return f"The rollout is in progress: {watched.name} is {state_of(now, watched)}"
     if wait := next(_waits(now), None):
         return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
@@ -73,7 +73,7 @@ def _why_not_supervising(run: Run) -> str:
 
 def _waits(now: Situation) -> Iterator[Wait]:
     yield from (each for turn in plan(now.in_run_scope) for each in turn.waits)
-    yield from (each for each in now.poll.memory.waits if not each.before)
+    yield from (each for each in now.poll.run_state.waits if not each.before)
 
 
 def _in_transition(poll: Poll) -> list[Machine]:
@@ -123,8 +123,8 @@ def facts(now: Situation) -> Iterator[str]:
             yield f"{pool}: {count} of {pool.replicas} machines exist"
         yield from (f"{pool}: {each}" for each in pool.unknown)
     yield from left_to_delete(poll.snapshot)
-    if now.live and now.watcher and now.ledger.progress_step in _unfinished_scopes(poll):
-        yield from _deadline(poll, Scope(now.ledger.progress_step))
+    if now.live and now.watcher and now.lease_state.progress_step in _unfinished_scopes(poll):
+        yield from _deadline(poll, Scope(now.lease_state.progress_step))
     if now.live and (left := estimate(now)):
         yield f"About {about(timedelta(seconds=left.seconds))} left, based on {left.source.label}"
 
@@ -135,11 +135,11 @@ def _unfinished_scopes(poll: Poll) -> list[Scope]:
 
 def _deadline(poll: Poll, scope: Scope) -> Iterator[str]:
     """Yield when the active run last saw progress and when it will time out, unless a wait stops that clock."""
-    if poll.memory.waiting_since or decide(poll, scope).exit is not None:
+    if poll.run_state.waiting_since or decide(poll, scope).exit is not None:
         return
     progress, limit = timeout(poll, scope)
     until = progress.at + limit
-    if unseen_since := poll.memory.outage_since:
+    if unseen_since := poll.run_state.outage_since:
         until = min(until, unseen_since + OUTAGE_LIMIT)
     yield f"The last progress was at {_clock(progress.at, poll)} ({progress.what})"
     yield f"Without more progress, the run fails at {_clock(until, poll)}"

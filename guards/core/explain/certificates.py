@@ -90,7 +90,7 @@ def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
 def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
     """Schedule the machines one after another, and describe the first that misses its date. Empty if none does."""
     free_at = poll.snapshot.server_time
-    for wait in poll.memory.waits:
+    for wait in poll.run_state.waits:
         if wait.until and wait.pool == pool.reference:
             free_at = max(free_at, wait.until)
     gap = max(settings(poll, pool).soak, longest_stable_for(poll, pool))

@@ -50,9 +50,9 @@ def next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
-    workflow = replace(poll.memory.workflow, is_stopping=False)
-    memory = replace(poll.memory, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
-    return Poll(poll.snapshot, memory, poll.parameters.model_copy(update=defaults | parameters))
+    workflow = replace(poll.run_state.workflow, is_stopping=False)
+    run_state = replace(poll.run_state, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
+    return Poll(poll.snapshot, run_state, poll.parameters.model_copy(update=defaults | parameters))
 
 
 def stop_active_run(poll: Poll) -> Step:

@@ -50,7 +50,7 @@ def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return the advice for a check that has failed since before hooks ran, or nothing for any other wait."""
     if wait.rule != "check":
         return ()
-    hooks = poll.memory.blamed.get(subject_of(wait))
+    hooks = poll.run_state.blamed.get(subject_of(wait))
     if not hooks:
         return ()
     undo = Step(f"if the hooks {hooks} make the check fail, waiting does not help: undo their work")

@@ -55,7 +55,7 @@ def hosts_to_keep(poll: Poll) -> Iterator[Finding]:
     Its operator sees a Machine without a host, and would reach for the reset button.
     """
     reboots_by_hand = any(waiver.startswith("host-power") for waiver in poll.parameters.waive)
-    for host in poll.memory.freed_hosts.values():
+    for host in poll.run_state.freed_hosts.values():
         if host.stage in (HostStage.IN_USE, HostStage.LEFT):  # its Server is yet to be read
             awaits_reboot = bool(host.installation) or reboots_by_hand
         else:

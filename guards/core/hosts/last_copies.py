@@ -64,7 +64,7 @@ def why_peers_may_be_dead(poll: Poll, host: FreedHost) -> str:
 
 def heartbeat_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
     """Return the missing heartbeats that need an operator. Only a run reads them."""
-    if poll.memory.observes:
+    if poll.run_state.observes:
         return ()
     risks = []
     for wait in filter(lacks_heartbeat, missing_heartbeats(poll)):
@@ -98,7 +98,7 @@ def is_expendable(poll: Poll, host: FreedHost) -> bool:
     """Return whether an operator may be told that a wipe loses nothing."""
     if not host.permitted or host.serving is None:
         return False
-    is_storage_known = needs_storage_read(poll, host) and host.storage_risks is not None and not poll.memory.observes
+    is_storage_known = needs_storage_read(poll, host) and host.storage_risks is not None and not poll.run_state.observes
     if poll.parameters.storage and not is_storage_known:
         return False
     return not (data_risks(poll, host) or why_peers_may_be_dead(poll, host))

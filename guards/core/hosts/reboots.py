@@ -29,7 +29,7 @@ def why_by_hand(poll: Poll, host: FreedHost) -> str:
         return f"{host.machine} was marked for maintenance"
     if not host.installation:
         return "no run identified it before the permit"
-    if poll.memory.restored:
+    if poll.run_state.restored:
         return "the management cluster was restored, so Sidero's records may be out of date"
     return ""
 

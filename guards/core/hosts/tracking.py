@@ -24,7 +24,7 @@ MOST_HOSTS = 20
 
 def left_hosts(poll: Poll) -> list[FreedHost]:
     """Return the hosts whose Machine is gone, oldest first."""
-    return [host for host in poll.memory.freed_hosts.values() if host.stage is not HostStage.IN_USE]
+    return [host for host in poll.run_state.freed_hosts.values() if host.stage is not HostStage.IN_USE]
 
 
 def replacement_of(poll: Poll, host: FreedHost) -> Replacement | None:
@@ -54,17 +54,17 @@ def is_any_host_awaited(poll: Poll) -> bool:
 def note_awaited_hosts(poll: Poll) -> RunState:
     """Note that a Machine waits for a freed host. It has not failed, however long ago the last run left it waiting."""
     machines = {machine.name for machine in poll.snapshot.machines}
-    is_any_freed = any(host.machine not in machines for host in poll.memory.freed_hosts.values())
+    is_any_freed = any(host.machine not in machines for host in poll.run_state.freed_hosts.values())
     if is_any_freed and reads_servers(poll) and is_any_host_awaited(poll):
-        return replace(poll.memory, host_awaited_at=poll.snapshot.server_time)
-    return poll.memory
+        return replace(poll.run_state, host_awaited_at=poll.snapshot.server_time)
+    return poll.run_state
 
 
 def with_departures(poll: Poll) -> Poll:
     """Return the poll with the host of each departing Machine recorded, and those of vanished Machines marked."""
     if not poll.parameters.enforce:
         return poll
-    hosts = dict(poll.memory.freed_hosts)
+    hosts = dict(poll.run_state.freed_hosts)
     for machine in others(poll.snapshot):
         if machine.server and is_departing(machine) and not _is_recorded(hosts, machine):
             hosts[machine.server] = _in_use(poll, machine)
@@ -138,7 +138,7 @@ def with_next_hosts(poll: Poll) -> Poll:
     answers, at the same address and with the same UUID.
     """
     staying = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
-    earlier = poll.memory.freed_hosts
+    earlier = poll.run_state.freed_hosts
     hosts = {server: host for server, host in earlier.items() if host.machine not in staying}
     allowed = _allowed_machines(poll)
     next_machines = list(allowed)
@@ -168,7 +168,7 @@ def _allowed_machines(poll: Poll) -> list[Machine]:
 
 def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
     """Return the poll with each host whose Machine is gone at the stage that Sidero reports."""
-    hosts, progress = dict(poll.memory.freed_hosts), dict(poll.memory.progress)
+    hosts, progress = dict(poll.run_state.freed_hosts), dict(poll.run_state.progress)
     for host in left_hosts(poll):
         server = servers.get(host.server)
         if server is None or not server.accepted or server.has_power_management:
@@ -187,7 +187,7 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
 
 
 def with_host(poll: Poll, host: FreedHost) -> Poll:
-    return poll.remembering(freed_hosts={**poll.memory.freed_hosts, host.server: host})
+    return poll.remembering(freed_hosts={**poll.run_state.freed_hosts, host.server: host})
 
 
 def _is_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:

@@ -73,8 +73,8 @@ def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> dateti
     The Ready condition reveals a machine that recovered and failed again between two polls. If the condition has no
     timestamp, the current time is used.
     """
-    progressed_at = poll.memory.milestones[machine.uid].at
-    seen_down_at = poll.memory.down_since[machine.uid]
+    progressed_at = poll.run_state.milestones[machine.uid].at
+    seen_down_at = poll.run_state.down_since[machine.uid]
     ready_changed_at = poll.now - age(machine.ready_since or poll.snapshot.server_time, poll)
     remediated_at = [record.at for record in lease_state.acts if record.uid == machine.uid and not record.given_back]
     return max(progressed_at, seen_down_at, ready_changed_at, *remediated_at)
@@ -101,7 +101,7 @@ def advise(poll: Poll, lease_state: LeaseState, scope: Scope, answers: Round) ->
         return NOTHING
 
     # A machine that was down before the run started does not end it while the other machines are being replaced.
-    is_tolerated = stuck.uid in poll.memory.down_before and _makes_progress(poll, scope)
+    is_tolerated = stuck.uid in poll.run_state.down_before and _makes_progress(poll, scope)
     next_action = rung(stuck, poll, lease_state, answers)
     if isinstance(next_action, Finding):
         return Advice(findings=_not_remediated(stuck, poll, lease_state, [next_action]), exhausted=not is_tolerated)
@@ -120,7 +120,7 @@ def _makes_progress(poll: Poll, scope: Scope) -> bool:
 
     One stuck machine need not stop a rollout: if the budget allows two to be down, the others can still be replaced.
     """
-    return poll.now - poll.memory.progress[scope].at < poll.parameters.stuck_after
+    return poll.now - poll.run_state.progress[scope].at < poll.parameters.stuck_after
 
 
 def _budget(poll: Poll, lease_state: LeaseState) -> Iterator[Finding]:
@@ -144,7 +144,7 @@ def _not_remediated(
 
 
 def _last_milestone(machine: Machine, poll: Poll) -> str:
-    return str(poll.memory.milestones[machine.uid].rank)
+    return str(poll.run_state.milestones[machine.uid].rank)
 
 
 def evidence(case: Case) -> str:

@@ -144,7 +144,7 @@ def _is_unsafe_to_delete(machine: Machine, snapshot: Snapshot) -> bool:
 def _is_in_acting_scope(machine: Machine, poll: Poll) -> bool:
     if machine.foreign or machine.paused or machine.deleting_since:
         return False
-    return poll.snapshot.cluster.uid == poll.memory.cluster_uid  # another Cluster may have taken the name
+    return poll.snapshot.cluster.uid == poll.run_state.cluster_uid  # another Cluster may have taken the name
 
 
 def _is_confirmed_down(machine: Machine, answers: Round) -> bool:

@@ -56,7 +56,7 @@ def _reboot(machine: Machine, poll: Poll, lease_state: LeaseState, answers: Roun
     if isinstance(answer, Answer):
         return Rung(Action.REBOOT, "", answer.boot_time)
     if is_unreachable(answer) and has_stayed_silent(machine, poll):
-        silent_for = format_duration(poll.now - poll.memory.silent_since[machine.uid])
+        silent_for = format_duration(poll.now - poll.run_state.silent_since[machine.uid])
         return _delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
     return Rung(Action.REBOOT, "")  # the objections forbid it, and report why the machine does not answer
 
@@ -67,7 +67,7 @@ def has_stayed_silent(machine: Machine, poll: Poll) -> bool:
     A machine that is unreachable for less time may just be restarting, or be in a state where a reboot or delete is
     unsafe.
     """
-    since = poll.memory.silent_since.get(machine.uid)
+    since = poll.run_state.silent_since.get(machine.uid)
     return since is not None and poll.now - since >= poll.parameters.stuck_after
 
 

@@ -15,19 +15,19 @@ After a longer gap, the time for which a machine has been unreachable starts aga
 """
 
 
-def note_answers(memory: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
+def note_answers(run_state: RunState, answers: Round, watched: tuple[Machine, ...], now: datetime) -> RunState:
     """Return the run state, updated with the time since which each `watched` machine has been unreachable.
 
     `answers` holds the latest Talos responses.
     """
-    earlier = memory.silent_since
-    if memory.asked_at is not None and now - memory.asked_at > UNASKED:
+    earlier = run_state.silent_since
+    if run_state.asked_at is not None and now - run_state.asked_at > UNASKED:
         earlier = {}  # the machines may have been reachable in between
     silent_since = {}
     for machine in watched:
         if _is_silent(machine, answers):
             silent_since[machine.uid] = earlier.get(machine.uid, now)
-    return replace(memory, silent_since=silent_since, asked_at=now)
+    return replace(run_state, silent_since=silent_since, asked_at=now)
 
 
 def _is_silent(machine: Machine, answers: Round) -> bool:

@@ -22,15 +22,15 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import new_run, safe
 
 
-def preflight_now(poll: Poll, ledger: LeaseState, holder: str | None) -> Result:
+def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Result:
     """Return preflight's result. If a run would wait before it refuses, the first finding says for what."""
-    result = preflight(poll, ledger, None, holder)
+    result = preflight(poll, lease_state, None, holder)
     missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
     if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
         return without_gate(poll, missing_gate)
     if result.decision is Decision.ROLL and (unknown := _unreported(poll)):  # the run would start, and then wait
         return replace(Result.failed(Exit.REFUSED, *unknown), decision=result.decision)
-    awaited = refused_too_soon(poll, ledger) if result.exit is Exit.REFUSED else None
+    awaited = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
     if awaited is None:
         return result
     first = replace(awaited, text=f"a run would be {awaited.text}")
@@ -96,16 +96,16 @@ def _unreported(poll: Poll) -> list[Finding]:
     return []
 
 
-def unsettled(poll: Poll, ledger: LeaseState) -> list[Finding]:
+def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
     if found := [*has_pools(poll), *_unknown(poll)]:
         return found
-    result = preflight(poll, ledger, None, None)
+    result = preflight(poll, lease_state, None, None)
     if result.decision is Decision.CONVERGED:
         return _missing_now(poll) or _usable_permits(poll)
     if result.exit is not Exit.DONE:
         return list(result.findings)
-    poll = replace(poll, memory=with_history(poll.memory, ledger))
+    poll = replace(poll, run_state=with_history(poll.run_state, lease_state))
     scopes = poll.scopes_with_pools
     open_records = unclosed(poll, scopes[-1])
     causes = [*unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]

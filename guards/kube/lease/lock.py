@@ -79,7 +79,7 @@ class LeaseLock:
         """The reason why this run lost the Lease, or None if it has not."""
         self._lease: Object | None = None
         """The stored Lease object, while this run holds it."""
-        self._ledger = LeaseState()
+        self._lease_state = LeaseState()
         self.found = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self._renewed_at: datetime | None = None
@@ -91,9 +91,9 @@ class LeaseLock:
         return self._lease is not None and not self.lost
 
     @property
-    def ledger(self) -> LeaseState:
+    def lease_state(self) -> LeaseState:
         """Return the data stored in the Lease's annotations, as this object last read or wrote it."""
-        return self._ledger
+        return self._lease_state
 
     @property
     def renewed_at(self) -> datetime | None:
@@ -138,28 +138,28 @@ class LeaseLock:
             self._adopt(self._cluster.update(LEASE, self._namespace, self._taken(lease)))
         return reason
 
-    def _was_ours(self, ledger: LeaseState) -> bool:
+    def _was_ours(self, lease_state: LeaseState) -> bool:
         """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
-        runs = {ledger.progress_run, *(act.run for act in ledger.acts)}
-        return self.me.uid in runs | ({ledger.outcome.run} if ledger.outcome else set())
+        runs = {lease_state.progress_run, *(act.run for act in lease_state.acts)}
+        return self.me.uid in runs | ({lease_state.outcome.run} if lease_state.outcome else set())
 
     def _lose(self, how: str) -> str:
         self.lost = f"Lease {self._name} {how}"
         return self.lost
 
-    def write(self, ledger: LeaseState) -> None:
+    def write(self, lease_state: LeaseState) -> None:
         """Renew the Lease and store the given state in it.
 
-        Raise Conflict if another process of this run has written the Lease since it was read. `self.ledger` then holds
+        Raise Conflict if another process of this run wrote the Lease after it was read. `self.lease_state` then holds
         the state that the other process wrote.
         """
         if self._lease is None or self.lost:
             raise Lost(self.lost or f"Lease {self._name} is not held")
         body = self._stamped(self._lease)
-        if ledger.progress and (due := ledger.progress.suspended_until):
+        if lease_state.progress and (due := lease_state.progress.suspended_until):
             # The alerts take an old renewTime for an unattended rollout, and a suspended run has no pod to renew it.
             body["spec"]["renewTime"] = f"{due.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
-        for key, value in annotations(ledger).items():
+        for key, value in annotations(lease_state).items():
             _set(body, key, value)
         try:
             self._lease = self._cluster.update(LEASE, self._namespace, body)
@@ -168,8 +168,8 @@ class LeaseLock:
             self._look_again()
             if not differs_only_in_request(before, self._lease):
                 raise Conflict(f"Lease {self._name} was modified concurrently") from None
-            self.write(ledger)  # `stop` and the backstop write that annotation without holding the Lease
-        self._ledger = ledger
+            self.write(lease_state)  # `stop` and the backstop write that annotation without holding the Lease
+        self._lease_state = lease_state
 
     def confirm(self) -> bool:
         """Reread the Lease and return whether it is unchanged. Raise Lost if this run no longer holds it."""
@@ -252,7 +252,7 @@ class LeaseLock:
             return None
 
     def _adopt(self, lease: Object) -> None:
-        self._lease, self._ledger = lease, lease_state_of(lease)
+        self._lease, self._lease_state = lease, lease_state_of(lease)
 
     def _look_again(self) -> None:
         """Reread the Lease after a conflict or before an action. Raise Lost if this run no longer holds it."""

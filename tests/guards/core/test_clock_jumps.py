@@ -133,10 +133,10 @@ def test_run_times_out_ten_minutes_after_the_api_server_clock_starts_jumping_bac
 
 
 def test_object_ages_are_counted_anew_after_each_jump_of_the_api_server_clock() -> None:
-    memory = RunState(started_at=NOON)
+    run_state = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
-        memory = advance(memory, poll, parameters()).memory
-    assert memory.ages_since == after(20)
+        run_state = advance(run_state, poll, parameters()).run_state
+    assert run_state.ages_since == after(20)
 
 
 @pytest.mark.thorough
@@ -162,9 +162,9 @@ GAPS = [0, 1, 59, 299, 300, 301, 3_600, 86_400, -1, -59, -3_600]
 
 def remembered() -> RunState:
     seen = snapshot(deleting("cp-2", since=after(-10)), down("cp-4"), down("w-1"), old("w-2"), old("w-3"))
-    memory = advance(RunState(started_at=after(-900)), seen, parameters()).memory
+    run_state = advance(RunState(started_at=after(-900)), seen, parameters()).run_state
     return replace(
-        memory,
+        run_state,
         ages_since=after(-500),
         jumping_since=after(-400),
         outage_since=after(-300),

@@ -52,8 +52,8 @@ def seen(hours: float, generation: int = 1, *gone: str) -> object:
 def test_remediation_counts_towards_max_remediations_until_it_is_a_day_old_and_the_spec_has_changed(
     hours: float, generation: int, counts: bool
 ) -> None:
-    ledger = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
-    assert bool(spent(ledger, seen(hours, generation))) is counts  # type: ignore[arg-type]
+    lease_state = LeaseState(acts=(replace(ACT, state=State.PROVEN),))
+    assert bool(spent(lease_state, seen(hours, generation))) is counts  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
@@ -72,15 +72,15 @@ def test_remediation_counts_towards_max_remediations_until_it_is_a_day_old_and_t
 def test_remediation_record_is_dropped_once_its_machine_is_gone_and_it_no_longer_uses_up_the_budget(
     hours: float, generation: int, gone: tuple[str, ...], state: State, kept: bool
 ) -> None:
-    ledger = LeaseState(acts=(replace(ACT, state=state),))
-    assert bool(pruned(ledger, seen(hours, generation, *gone), {f"uid-{name}" for name in gone}).acts) is kept  # type: ignore[arg-type]
+    lease_state = LeaseState(acts=(replace(ACT, state=state),))
+    assert bool(pruned(lease_state, seen(hours, generation, *gone), {f"uid-{name}" for name in gone}).acts) is kept  # type: ignore[arg-type]
 
 
 def test_same_remediation_action_cannot_be_recorded_twice_for_a_machine() -> None:
-    ledger = with_act(LeaseState(), ACT)
+    lease_state = with_act(LeaseState(), ACT)
     with pytest.raises(AssertionError, match="once-only"):
-        with_act(ledger, replace(ACT, run="run-2"))
-    assert with_act(ledger, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
+        with_act(lease_state, replace(ACT, run="run-2"))
+    assert with_act(lease_state, replace(ACT, action=Action.DELETE)).acts[1].action is Action.DELETE
 
 
 def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_machine() -> None:
@@ -90,30 +90,30 @@ def test_lookup_of_refused_remediation_actions_returns_only_those_of_the_given_m
 
 
 def test_record_of_a_reboot_or_delete_cannot_be_withdrawn_once_the_request_was_sent() -> None:
-    ledger = with_act(LeaseState(), ACT)
-    assert withdrawn(ledger, ACT).acts == ()
+    lease_state = with_act(LeaseState(), ACT)
+    assert withdrawn(lease_state, ACT).acts == ()
     with pytest.raises(AssertionError):
-        withdrawn(ledger, replace(ACT, state=State.SENT))
+        withdrawn(lease_state, replace(ACT, state=State.SENT))
 
 
 def test_lease_state_round_trips_through_annotations() -> None:
     poll = snapshot(down("w-1"), old("w-2"), old("w-3"))
-    memory = advance(RunState(started_at=NOON), poll, parameters()).memory
-    ledger = LeaseState(
+    run_state = advance(RunState(started_at=NOON), poll, parameters()).run_state
+    lease_state = LeaseState(
         acts=(replace(ACT, state=State.PROVEN), replace(ACT, action=Action.DELETE, at=NOON + timedelta(hours=1))),
         outcome=LastRun("run-1", "capi-x", {"uid-workers": 1}, 3, "two machines are down", NOON),
         progress_run="run-1",
         progress_step="workers",
-        progress=lasting_part(memory),
+        progress=lasting_part(run_state),
     )
-    written = {key: value for key, value in annotations(ledger).items() if value is not None}
+    written = {key: value for key, value in annotations(lease_state).items() if value is not None}
     lease = {"kind": "Lease", "metadata": {"namespace": "default", "name": "capi-rollout-a", "annotations": written}}
     assert set(written) == {f"capi-rollout/{name}" for name in ("budget", "intent", "outcome", "progress")}
-    assert lease_state_of(lease) == ledger
+    assert lease_state_of(lease) == lease_state
     assert lease_state_of({"kind": "Lease", "metadata": {}}) == LeaseState()
 
 
 def test_storing_the_result_of_a_remediation_action_keeps_the_order_of_the_actions_in_the_lease() -> None:
-    ledger = with_act(with_act(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
-    after = settled(ledger, ACT, State.PROVEN)
+    lease_state = with_act(with_act(LeaseState(), ACT), replace(ACT, action=Action.DELETE))
+    after = settled(lease_state, ACT, State.PROVEN)
     assert [act.state for act in after.acts] == [State.PROVEN, State.INTENDED]

@@ -69,7 +69,7 @@ def held(poll: Poll) -> list[Wait]:
     return [each for each in found if each.rule in PER_MACHINE_RULES]
 
 
-NEVER_READY = {"records": [record("w", "w-1", was_ready=False)], "memory": {"never_ready": {"w-1": NOON}}}
+NEVER_READY = {"records": [record("w", "w-1", was_ready=False)], "run_state": {"never_ready": {"w-1": NOON}}}
 NAMED = {"repair": True, "repair_machines": "w-1,w-2"}
 """Two machines that are down together may hold a last copy, and go only by their names."""
 HOLDS = {

@@ -261,15 +261,15 @@ def test_no_permit_is_granted_at_the_poll_in_which_the_step_finishes():
 
 
 def test_needs_attention_alert_is_written_to_its_lease_only_when_it_starts_or_ends():
-    step = Step(memory=HELD_SINCE)
+    step = Step(run_state=HELD_SINCE)
     step.errors["get attention"] = [Unreachable("down")]
     assert (step.after_poll(), step.attention) == (WAIT, None)
     assert (step.after_poll(), step.attention) == (WAIT, "2026-01-01T12:00:00.000000Z")
     assert (step.after_poll(whole=False), step.requests) == (WAIT, [])
-    assert (step.after_poll(memory={}), step.attention) == (WAIT, None)
+    assert (step.after_poll(run_state={}), step.attention) == (WAIT, None)
 
 
-SUSPENDED = {"memory": {"workflow": WorkflowState(suspended=True, has_slot=True)}}
+SUSPENDED = {"run_state": {"workflow": WorkflowState(suspended=True, has_slot=True)}}
 SUSPENSIONS = {
     "idle": ({}, True, False),
     "could-stop": ({"cp": OLD, "cluster": HOLD}, True, True),
@@ -287,20 +287,20 @@ def test_step_checks_whether_its_workflow_is_suspended_only_when_that_could_affe
     step = Step(**state)
     step.put("Workflow", "run", spec={"suspend": in_argo})
     poll = step.poll()
-    expected = replace(poll.memory, workflow=replace(poll.memory.workflow, suspended=noted))
-    assert step.keeper.with_workflow(poll) == replace(poll, memory=expected)
+    expected = replace(poll.run_state, workflow=replace(poll.run_state.workflow, suspended=noted))
+    assert step.keeper.with_workflow(poll) == replace(poll, run_state=expected)
 
 
 def test_workflow_object_is_read_on_each_poll_while_hooks_are_running():
-    step = Step(memory=in_round("w-1", ran(BEFORE, prepare="")))
+    step = Step(run_state=in_round("w-1", ran(BEFORE, prepare="")))
     step.put("Workflow", "run", status={"storedWorkflowTemplateSpec": {"templates": [{"name": "main"}]}})
-    assert step.keeper.with_workflow(step.poll()).memory.workflow.display == Display(templates=frozenset({"main"}))
+    assert step.keeper.with_workflow(step.poll()).run_state.workflow.display == Display(templates=frozenset({"main"}))
 
 
 def test_suspended_run_is_assumed_to_stay_suspended_while_its_workflow_cannot_be_read():
     step = Step(**SUSPENDED)
     step.errors["get Workflow"] = [Unreachable("down")]
-    assert step.keeper.with_workflow(step.poll()).memory.workflow.suspended
+    assert step.keeper.with_workflow(step.poll()).run_state.workflow.suspended
 
 
 def test_argo_workflow_is_not_fetched_if_the_admission_policy_is_not_installed():
@@ -312,7 +312,7 @@ def test_argo_workflow_is_not_fetched_if_the_admission_policy_is_not_installed()
 
 
 def test_waiting_run_revokes_its_permits_and_records_when_it_became_blocked():
-    step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
+    step = Step(w=OLD, permits=[W2], run_state=HELD_SINCE)
     step.edit_gate(current_sets={"w": "w-new"})
     step.keep_closed()
     assert (step.unrevoked, step.gate.current_sets, step.attention) == ([], {}, "2026-01-01T12:00:00.000000Z")
@@ -337,7 +337,7 @@ def test_waiting_run_retries_a_failed_permit_revocation_at_the_next_poll():
 
 @pytest.mark.parametrize("has_lease", [True, False], ids=["no-permit-object", "no-lease"])
 def test_waiting_run_makes_no_revocation_request_if_it_lacks_the_lease_or_the_rollout_permit(has_lease):
-    step = Step(cp=OLD, permits=[CP1], memory=HELD_SINCE, acquire=has_lease)
+    step = Step(cp=OLD, permits=[CP1], run_state=HELD_SINCE, acquire=has_lease)
     if has_lease:
         del step.objects["RolloutPermit", NAME]
     step.keep_closed()
@@ -345,7 +345,7 @@ def test_waiting_run_makes_no_revocation_request_if_it_lacks_the_lease_or_the_ro
 
 
 def test_finishing_a_step_revokes_its_permits_and_clears_its_alert():
-    step = Step(cp=OLD, memory=HELD_SINCE)
+    step = Step(cp=OLD, run_state=HELD_SINCE)
     step.after_poll()
     step.policy = None
     assert step.finish() == Verdict(Exit.DONE, "Result X.")
@@ -354,7 +354,7 @@ def test_finishing_a_step_revokes_its_permits_and_clears_its_alert():
 
 
 def test_unfinished_machine_replacements_are_saved_in_the_rollout_permit_when_a_run_is_suspended():
-    step = Step(w=OLD, permits=[W2], memory=HELD_SINCE)
+    step = Step(w=OLD, permits=[W2], run_state=HELD_SINCE)
     step.finish(suspension=Wait("approval", "a stop"), **DEPARTING)
     assert (step.gate.message, step.attention) == ("Result X.", "2026-01-01T12:00:00.000000Z")
     assert [each.name for each in step.gate.records.replacements] == ["w-1"]
@@ -362,7 +362,7 @@ def test_unfinished_machine_replacements_are_saved_in_the_rollout_permit_when_a_
 
 
 def test_finishing_a_step_changes_and_logs_no_record_before_the_lease_has_the_last_copies():
-    step = Step(w=OLD, permits=[W2], memory=UNSAVED)
+    step = Step(w=OLD, permits=[W2], run_state=UNSAVED)
     step.finish(**DEPARTING)
     assert step.gate.message == "last result: Result X."
     assert step.gate.records.replacements == ()

@@ -153,7 +153,9 @@ def test_expired_permit_is_revoked_and_then_needs_a_whole_new_grant(step: Step) 
 @pytest.mark.parametrize(("left", "permits"), [(40, 1), (0.5, 0), (0.75, 0)])
 def test_permit_expires_no_later_than_its_window_allows(left: float, permits: int) -> None:
     step = Step(
-        cp=OLD, windows="11:00 6h", memory={"replacement_times": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}}
+        cp=OLD,
+        windows="11:00 6h",
+        run_state={"replacement_times": {"TalosControlPlane cp": (timedelta(seconds=99.25),)}},
     )
     poll = step.poll()
     last = until_revocation(poll, poll.pools[0]).total_seconds()
@@ -219,7 +221,7 @@ def test_tie_is_not_cut_below_one_lifetime_for_a_permit_that_expires_early(store
 
 
 def test_tie_expires_also_if_it_is_written_before_the_lease_has_the_last_copies() -> None:
-    step = Step(w=OLD, memory=UNSAVED)
+    step = Step(w=OLD, run_state=UNSAVED)
     poll_at(step, 0, whole=True)
     assert step.gate.current_sets_expire_at == after(180)
 

@@ -28,8 +28,8 @@ from workflows.rehearse.rounds import Outputs
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:
-    memory = RunState(started_at=NOON, rounds=rounds, rounds_ended=ended)
-    found = annotations(LeaseState(progress=memory, progress_run=run, progress_step="workers"))
+    run_state = RunState(started_at=NOON, rounds=rounds, rounds_ended=ended)
+    found = annotations(LeaseState(progress=run_state, progress_run=run, progress_step="workers"))
     return {"metadata": {"resourceVersion": "1", "annotations": {k: v for k, v in found.items() if v is not None}}}
 
 

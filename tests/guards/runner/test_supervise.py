@@ -52,8 +52,8 @@ class Session:
     def begin(self, first: Snapshot) -> RunState:
         return RunState(started_at=first.taken_at)
 
-    def caught_up(self, memory: RunState) -> RunState:
-        return memory
+    def caught_up(self, run_state: RunState) -> RunState:
+        return run_state
 
     def renew_and_store(self, poll: Poll) -> None:
         self.stored.append(poll.now)

@@ -30,7 +30,7 @@ def main(url: str) -> None:
     snapshot = observer.poll()
     odd = [machine for machine in snapshot.machines if machine.foreign or machine.outdated]
     assert not odd, odd[0]
-    memory = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).memory
+    memory = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state
 
     def judge() -> None:
         again = replace(snapshot)  # a fresh copy, with nothing cached

@@ -23,7 +23,7 @@ BUGS = (
     # etcd members
     # incomplete rollouts
     Bug("n-old-lists", DECIDE, "    if not snapshot.whole:\n", "    if False:\n", N + "test_success_is_reported_only_after_relisting_every_resource_kind"),
-    Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "AFTER_UPDATE if scope in poll.memory.updated else None", "None",
+    Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "AFTER_UPDATE if scope in poll.run_state.updated else None", "None",
         N + "test_run_waits_ninety_seconds_after_an_in_place_update_before_completing"),
     Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/stall.py", "poll.progress_timeout(scope) + settles", "poll.progress_timeout(scope)",
         N + "test_waiting_for_min_ready_seconds_does_not_time_out"),
@@ -32,7 +32,7 @@ BUGS = (
     Bug("n-unknown-is-done", DONE, "    if pool.unknown:\n        reasons", "    if False:\n        reasons",
         N + "test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain"),
     # remediation actions
-    Bug("a-unasked-time-counts", SILENCE, "now - memory.asked_at > UNASKED", "False",
+    Bug("a-unasked-time-counts", SILENCE, "now - run_state.asked_at > UNASKED", "False",
         S + "test_unreachable_timer_restarts_after_long_gap_between_queries"),
     Bug("a-silence-of-all", SILENCE, "\n        and _others_answer(machine, answers)", "",
         S + "test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_stuck_machine"),

@@ -74,14 +74,14 @@ def test_workers_get_no_permit_until_the_last_in_place_control_plane_update_has_
     poll = make_poll(machine("cp-1", **facts), machine("cp-2"), machine("cp-3"), old("w-1"), old("w-2"), old("w-3"))
     assert len(permitted(poll)) == settled
     unread = replace(poll.snapshot, pools=poll.snapshot.pools_of(WORKERS))
-    assert len(permitted(Poll(unread, poll.memory, poll.parameters))) == settled
+    assert len(permitted(Poll(unread, poll.run_state, poll.parameters))) == settled
 
 
 def test_scale_down_gets_no_permit_while_a_machine_of_the_pool_is_being_updated_in_place() -> None:
     poll = make_poll(updating("w-1"), old("w-2"), old("w-3"))
     control_plane, workers = poll.snapshot.pools
     smaller = replace(poll.snapshot, pools=(control_plane, replace(workers, replicas=2)))
-    assert permitted(Poll(smaller, poll.memory, poll.parameters)) == []
+    assert permitted(Poll(smaller, poll.run_state, poll.parameters)) == []
 
 
 def test_run_polls_again_exactly_90_seconds_after_an_in_place_update() -> None:
@@ -139,7 +139,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
 ) -> None:
     poll = make_poll(updated("cp-1", -300, **OUTDATED), old("cp-2"), old("cp-3"), gate=Gate((SPENT,)))
     write, journal, session = Mock(), Mock(), Mock(step=CP, why_not="")
-    session.fence = Mock(lost="", confirm=lambda: alone, ledger=LeaseState())
+    session.fence = Mock(lost="", confirm=lambda: alone, lease_state=LeaseState())
     monkeypatch.setattr(permit_writer, "write_gate", write)
     monkeypatch.setattr(permit_writer, "is_stored", Mock(return_value=False))
     monkeypatch.setattr(gatekeeper, "try_attention", Mock())

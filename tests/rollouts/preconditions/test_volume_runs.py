@@ -54,7 +54,7 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     (page,) = lab.urgent
     assert re.search(r"submit .*--scope workers", page.text)
     (wait,) = lease_state_of(lab.get(LEASE, "default", lease_name("homelab"))).progress.waits
-    first, *others = wait_insight(make_poll(memory={"waits": (wait,)}), wait.finding).remedies
+    first, *others = wait_insight(make_poll(run_state={"waits": (wait,)}), wait.finding).remedies
     assert not first.is_last_resort
     assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]
 

@@ -13,10 +13,10 @@ from guards.parameters import Parameters, Scope
 def watch(snapshots: Iterable[Snapshot], parameters: Parameters, scope: Scope) -> list[Verdict]:
     """Return the verdict of each poll, up to and including the one that ends the step."""
     verdicts: list[Verdict] = []
-    memory: RunState | None = None
+    run_state: RunState | None = None
     for snapshot in snapshots:
-        poll = advance(memory or RunState(started_at=snapshot.taken_at), snapshot, parameters)
-        memory = poll.memory
+        poll = advance(run_state or RunState(started_at=snapshot.taken_at), snapshot, parameters)
+        run_state = poll.run_state
         verdicts.append(decide(poll, scope))
         if verdicts[-1].exit is not None:
             break

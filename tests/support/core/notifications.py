@@ -19,8 +19,8 @@ REBOOT = RemediationRecord(
 )
 
 
-def at(moment: datetime, *machines: Machine, memory: RunState | None = None) -> Poll:
-    return advance(memory or RunState(started_at=NOON), snapshot(*machines, at=moment), ASKED)
+def at(moment: datetime, *machines: Machine, run_state: RunState | None = None) -> Poll:
+    return advance(run_state or RunState(started_at=NOON), snapshot(*machines, at=moment), ASKED)
 
 
 def told(poll: Poll, acts: Iterable[RemediationRecord] = ()) -> list[Message]:

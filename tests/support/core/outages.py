@@ -45,22 +45,22 @@ class Step:
 
     parameters: Parameters = field(default_factory=parameters)
     scope: Scope = CP
-    memory: RunState | None = None
+    run_state: RunState | None = None
     verdicts: list[Verdict] = field(default_factory=list)
 
     def see(self, *looks: Snapshot) -> "Step":
         for seen in looks:
-            found = advance(self.memory or RunState(started_at=seen.taken_at), seen, self.parameters)
-            self.memory = found.memory
+            found = advance(self.run_state or RunState(started_at=seen.taken_at), seen, self.parameters)
+            self.run_state = found.run_state
             self.verdicts.append(decide(found, self.scope))
         return self
 
     def restart(self, second: float, renewed: float | None = None) -> "Step":
         """Simulate a new pod that resumes at `second` from the state in the Lease, last renewed at `renewed`."""
-        assert self.memory is not None
+        assert self.run_state is not None
         at: datetime = after(second)
         last = after(second) - timedelta(seconds=5) if renewed is None else after(renewed)
-        self.memory = resumed(lasting_part(self.memory), last, at)
+        self.run_state = resumed(lasting_part(self.run_state), last, at)
         return self
 
     @property

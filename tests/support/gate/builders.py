@@ -54,7 +54,7 @@ def make_poll(
     checks: Mapping[Check, Reading | None] = {},
     soak: Mapping[str, str] = {},
     cluster: Mapping[str, Any] = {},
-    memory: Mapping[str, Any] = {},
+    run_state: Mapping[str, Any] = {},
     **settings: object,
 ) -> Poll:
     """Return a Poll of the described cluster. A scope with no given machines is healthy.
@@ -67,7 +67,7 @@ def make_poll(
     seen = replace(seen, server_ahead=AHEAD, readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
     asked = parameters(**{"enforce": True, "checks": encode(checks), "canary": canary, **settings})
-    poll = Poll(seen, RunState(**{"started_at": seen.taken_at, "downtimes": watched(seen), **memory}), asked)
+    poll = Poll(seen, RunState(**{"started_at": seen.taken_at, "downtimes": watched(seen), **run_state}), asked)
     entries = {group.key: " ".join(group.roster) for group in groups(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
     gate = Gate(permits=tuple(permits), records=Records(tuple(records), rosters, stored_uid))

@@ -87,7 +87,7 @@ def _pool(name: str, machines: list[Machine], changes: dict) -> Pool:
 
 def make_poll(
     *, cp=NEW, w=NEW, x=None, cp_pool=(), w_pool=(), x_pool=(), permits=(), overrides=(), records=(), missing="",
-    cluster=(), memory=(), whole=True, **parameters,
+    cluster=(), run_state=(), whole=True, **parameters,
 ) -> Poll:  # fmt: skip
     """Build a Poll from a short description of each pool's machines, such as `w="old+broken old new"`.
 
@@ -98,7 +98,7 @@ def make_poll(
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
     pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
     snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), whole=whole)
-    remembered = RunState(**{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(memory))
+    remembered = RunState(**{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(run_state))
     poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
     stored = Records(tuple(records), {group.key: group.roster for group in groups(poll)}, CLUSTER.uid)
     return with_gate(poll, Gate(tuple(permits), tuple(overrides), missing=missing, records=stored))

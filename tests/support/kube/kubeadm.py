@@ -108,7 +108,7 @@ class Kubeadm(Plain):
         parameters = Parameters.model_validate(asked | changes)
         clock = Mock(**{"now.return_value": NOW, "server_ahead.return_value": timedelta(0)})
         snapshot: Snapshot = Observer(self.port, clock, parameters).poll()
-        return advance(earlier.memory if earlier else RunState(started_at=NOW), snapshot, parameters)
+        return advance(earlier.run_state if earlier else RunState(started_at=NOW), snapshot, parameters)
 
 
 def permitted(poll: Poll) -> list[str]:

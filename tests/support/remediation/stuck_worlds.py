@@ -56,7 +56,7 @@ class Stuck:
     """The run state from all polls before the last."""
     snapshot: Snapshot
     answers: Round
-    ledger: LeaseState
+    lease_state: LeaseState
     parameters: Parameters
 
     @property
@@ -68,37 +68,37 @@ class Stuck:
         return self.snapshot.machines_of(self.scope)[1:]
 
     @property
-    def memory(self) -> RunState:
+    def run_state(self) -> RunState:
         """The run state updated with the last poll and the last Talos API responses."""
-        folded = advance(self.before, self.snapshot, self.parameters).memory
+        folded = advance(self.before, self.snapshot, self.parameters).run_state
         return note_answers(folded, self.answers, self.snapshot.machines_of(self.scope), self.snapshot.taken_at)
 
     def order(self) -> Order | None:
         """Return the remediation action that these inputs lead to, or None."""
-        return advise(self.poll(), self.ledger, self.scope, self.answers).order
+        return advise(self.poll(), self.lease_state, self.scope, self.answers).order
 
-    def poll(self, memory: RunState | None = None) -> Poll:
+    def poll(self, run_state: RunState | None = None) -> Poll:
         """Return the last Poll, with its own run state or the given one."""
-        return Poll(self.snapshot, memory or self.memory, self.parameters)
+        return Poll(self.snapshot, run_state or self.run_state, self.parameters)
 
-    def objections(self, rung: Rung, memory: RunState | None = None) -> list[Finding]:
+    def objections(self, rung: Rung, run_state: RunState | None = None) -> list[Finding]:
         """Return the findings that forbid this remediation step (reboot or delete) on the stuck machine."""
-        poll = self.poll(memory)
-        return list(objections(Case(self.target, rung, poll, self.ledger, self.answers)))
+        poll = self.poll(run_state)
+        return list(objections(Case(self.target, rung, poll, self.lease_state, self.answers)))
 
-    def against(self, rung: Rung, memory: RunState | None = None) -> set[str]:
+    def against(self, rung: Rung, run_state: RunState | None = None) -> set[str]:
         """Return the IDs of the rules that forbid this remediation step (reboot or delete) on the stuck machine."""
-        return {finding.rule for finding in self.objections(rung, memory)}
+        return {finding.rule for finding in self.objections(rung, run_state)}
 
-    def violated(self, rung: Rung, memory: RunState | None = None) -> str:
+    def violated(self, rung: Rung, run_state: RunState | None = None) -> str:
         """Return the error from the safety check that runs just before the reboot or delete call.
 
         Empty if the check passes.
         """
         order = Order(rung, self.target, "stuck since 10:00, seen at 12:00")
-        ledger = with_act(self.ledger, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time))
+        lease_state = with_act(self.lease_state, _act(rung.action, self.target, self.snapshot.taken_at, rung.boot_time))
         try:
-            assert_before_act(order, self.poll(memory), self.answers, ledger)
+            assert_before_act(order, self.poll(run_state), self.answers, lease_state)
         except Violated as error:
             return str(error)
         return ""
@@ -157,14 +157,14 @@ def stuck(scope: Scope, action: Action, **changes: object) -> Stuck:
         answers[ill.uid] = answer(ill, booted(action), at)
         return Round(at, answers, etcd_of(machines) if scope is CP else {})
 
-    memory = advance(RunState(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).memory
+    run_state = advance(RunState(started_at=after(-3 * HOUR)), snapshot(*well, at=after(-3 * HOUR)), told).run_state
     for second in (-2 * HOUR, -2 * HOUR + 30, *range(-600, 0, 30)):
-        memory = advance(memory, snapshot(*machines, at=after(second)), told).memory
-        memory = note_answers(memory, round_at(after(second)), machines, after(second))
+        run_state = advance(run_state, snapshot(*machines, at=after(second)), told).run_state
+        run_state = note_answers(run_state, round_at(after(second)), machines, after(second))
     sent = after(-90 * 60)
     rebooted = replace(_act(Action.REBOOT, ill, sent, int(after(-150 * 60).timestamp())), state=State.PROVEN)
     acts = () if action is Action.REBOOT else (rebooted,)
-    return Stuck(scope, memory, snapshot(*machines), round_at(NOON), LeaseState(acts=acts), told)
+    return Stuck(scope, run_state, snapshot(*machines), round_at(NOON), LeaseState(acts=acts), told)
 
 
 def _act(action: Action, target: Machine, at: datetime, boot_time: int) -> RemediationRecord:

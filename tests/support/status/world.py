@@ -130,9 +130,9 @@ def supervised(simulation: Simulation, minutes: float, **arguments: str) -> None
     eyes = Poller(Observer(simulation, simulation, own), simulation, Journal(io.StringIO()))
     until = simulation.now() + timedelta(minutes=minutes)
     snapshot = eyes.poll()
-    memory: RunState = session.begin(snapshot)
+    run_state: RunState = session.begin(snapshot)
     while simulation.now() < until:
-        poll = advance(memory, snapshot, own)
+        poll = advance(run_state, snapshot, own)
         session.renew_and_store(poll)
         eyes.wait(timedelta(seconds=15))
-        memory, snapshot = poll.memory, eyes.poll()
+        run_state, snapshot = poll.run_state, eyes.poll()

@@ -124,7 +124,7 @@ def test_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_sta
     now = reader(simulation).poll()
     pace = Pace(turn=timedelta(minutes=2), starting=timedelta(minutes=1), machines=3)
     paces = {str(pool): pace for pool in now.poll.pools}
-    now = replace(now, ledger=replace(now.ledger, paces=paces))
+    now = replace(now, lease_state=replace(now.lease_state, paces=paces))
     assert f"{WORKERS}-3 is slow" not in explanation(now).text
     assert [each.what.partition(":")[0] for each in insights(now) if each.machine == f"{WORKERS}-3"] == [
         f"{WORKERS}-3 is not Ready"

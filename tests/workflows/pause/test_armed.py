@@ -28,7 +28,7 @@ WORKERS_VIOLATED = (down("w-1"), down("w-2"), old("w-3"))
 def polled(*snapshots: Snapshot, **given: object) -> Poll:
     poll = advance(RunState(started_at=snapshots[0].taken_at), snapshots[0], parameters(**given))
     for each in snapshots[1:]:
-        poll = advance(poll.memory, each, poll.parameters)
+        poll = advance(poll.run_state, each, poll.parameters)
     return poll
 
 

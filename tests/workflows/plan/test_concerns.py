@@ -85,7 +85,7 @@ def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     found = ahead()
     check = HealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
     snapshot = replace(found.poll.snapshot, health_checks=(check,))
-    poll = Poll(snapshot, found.poll.memory, found.poll.parameters)
+    poll = Poll(snapshot, found.poll.run_state, found.poll.parameters)
     text = said(replace(found, now=replace(found.now, poll=poll)))
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
 

@@ -22,18 +22,18 @@ LONGEST_WATCH = timedelta(minutes=5)
 
 def note_downtimes(poll: Poll) -> RunState:
     """Add the time since this pod's last poll to each failure that has lasted."""
-    memory = poll.memory
+    run_state = poll.run_state
     if not poll.parameters.enforce:
-        return memory
-    elapsed = poll.now - (memory.looked_at or poll.now)
+        return run_state
+    elapsed = poll.now - (run_state.looked_at or poll.now)
     found = {}
     for machine in filter(_lacks_a_ready_node, others(poll.snapshot)):
         since = (machine.node_ready_since if machine.node else machine.ready_since) or machine.created_at
-        if (known := memory.downtimes.get(machine.uid)) and known.since == since:
+        if (known := run_state.downtimes.get(machine.uid)) and known.since == since:
             found[machine.uid] = known if is_hidden(machine) else replace(known, seen=known.seen + elapsed)
         else:
             found[machine.uid] = Downtime(since)
-    return replace(memory, downtimes=found)
+    return replace(run_state, downtimes=found)
 
 
 def _lacks_a_ready_node(machine: Machine) -> bool:
@@ -44,7 +44,7 @@ def left_to_watch(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer a run must see the machine down. Zero unless `repairAfter` has decided its state."""
     if not _lacks_a_ready_node(machine) or loss_of(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
-    known = poll.memory.downtimes.get(machine.uid)
+    known = poll.run_state.downtimes.get(machine.uid)
     return max(_watch(poll) - (known.seen if known else timedelta(0)), timedelta(0))
 
 

@@ -26,7 +26,7 @@ _CAUSES = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no
 
 def note_connection(poll: Poll) -> RunState:
     """Record that the cluster is connected, so that a lost Secret cannot turn the rule off for this run."""
-    return replace(poll.memory, connected=True) if poll.snapshot.heartbeats else poll.memory
+    return replace(poll.run_state, connected=True) if poll.snapshot.heartbeats else poll.run_state
 
 
 def heartbeats(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -43,8 +43,8 @@ def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
     """Return the waits for heartbeats that keep a step from succeeding. A repair run claims no healthy cluster."""
     if poll.parameters.repair:
         return ()
-    if poll.memory.observes:
-        return tuple(each for each in poll.memory.waits if each.rule == "heartbeat" and not each.before)
+    if poll.run_state.observes:
+        return tuple(each for each in poll.run_state.waits if each.rule == "heartbeat" and not each.before)
     return tuple(_waits(poll, None))
 
 
@@ -66,7 +66,7 @@ def lacks_heartbeat(wait: Wait) -> bool:
 def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
     found, connect = poll.snapshot.heartbeats, commands.cli(poll, "connect")
     if found is None:
-        if poll.memory.connected:
+        if poll.run_state.connected:
             stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
             ways = (
                 safe("connect the cluster again", connect),

@@ -27,7 +27,7 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
         return
     for reason in what_else_is_missing(poll, removal.machines[0]):
         yield Finding("retry", f"a retry needs every other machine, and {reason}")
-    for each in poll.memory.rounds:
+    for each in poll.run_state.rounds:
         if each.stage is Stage.FINISH and not each.finished:  # its success would count for the next successor
             yield Finding("retry", f"the afterMachine hooks of {each.machine} are still running")
     for earlier in allowed:

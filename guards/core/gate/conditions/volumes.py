@@ -29,7 +29,7 @@ def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outc
             found += [
                 each for each in results if each.pool == pool.reference and (not each.machine or each.machine in names)
             ]
-        elif probe in parse_probes(poll.parameters.preconditions) and not poll.memory.observes:
+        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
             found.append(Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, f"{rule} has not been evaluated"))
     return found
 

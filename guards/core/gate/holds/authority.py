@@ -30,7 +30,7 @@ def not_ours_to_permit(request: Request) -> Iterator[Finding]:
     if not poll.parameters.covers(pool.scope):
         submit = commands.submit(poll, scope=pool.scope)
         yield Finding("scope", "not in this run's scope", remedies=(new_run(submit),))
-    if poll.memory.restored:  # what this run remembers may be newer than the restored objects
+    if poll.run_state.restored:  # what this run remembers may be newer than the restored objects
         yield Finding("new-run", "the management cluster was restored", remedies=(new_run(commands.submit(poll)),))
 
 

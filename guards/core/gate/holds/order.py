@@ -93,7 +93,7 @@ def template_changed(request: Request) -> Iterator[Finding]:
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:
     """Return whether the worker pool got a new template during this run, and has outdated machines that are Ready."""
-    pinned = poll.memory.pinned
+    pinned = poll.run_state.pinned
     if pool.scope is not Scope.WORKERS or not pinned:
         return False
     if pool.from_topology:

@@ -20,11 +20,11 @@ from guards.shared.storage import Disks, parse_storage
 
 def note_damage(poll: Poll) -> RunState:
     """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
-    memory = poll.memory
+    run_state = poll.run_state
     found = damage(poll) & poll.once(_not_back) if poll.parameters.repair else None
     suspects = last_copies(poll)
     kept = (m.name for m in poll.snapshot.machines if m.name in suspects and not may_be_forgotten(poll, m))
-    return replace(memory, damage=found, last_copies=_out_of_sight(poll).union(kept))
+    return replace(run_state, damage=found, last_copies=_out_of_sight(poll).union(kept))
 
 
 def _out_of_sight(poll: Poll) -> frozenset[str]:
@@ -33,23 +33,23 @@ def _out_of_sight(poll: Poll) -> frozenset[str]:
     Such a machine need not be gone: its pool may be exempt for a while. If it is gone, its entry has no effect.
     """
     listed = (each for m in poll.snapshot.machines for each in (m.name, m.uid))
-    return poll.memory.last_copies.difference(listed, poll.parameters.repair_machines)
+    return poll.run_state.last_copies.difference(listed, poll.parameters.repair_machines)
 
 
 def recorded_last_copies(poll: Poll) -> list[Machine]:
     """Return the machines that `RunState.last_copies` lists. A stored state may list them by UID."""
-    stored = poll.memory.last_copies
+    stored = poll.run_state.last_copies
     return [m for m in poll.snapshot.machines if m.name in stored or m.uid in stored] if stored else []
 
 
 def damage(poll: Poll) -> frozenset[str]:
     """Return the UIDs of the machines that the repair run found down, or that one would find if it began now."""
-    return poll.once(_not_back) if poll.memory.damage is None else poll.memory.damage
+    return poll.once(_not_back) if poll.run_state.damage is None else poll.run_state.damage
 
 
 def _not_back(poll: Poll) -> frozenset[str]:
     """A machine that has only just become Ready again stays in the sets that it is in."""
-    suspects = {m.uid for m in (*recorded_last_copies(poll), *others(poll.snapshot))}.union(poll.memory.damage or ())
+    suspects = {m.uid for m in (*recorded_last_copies(poll), *others(poll.snapshot))}.union(poll.run_state.damage or ())
     return frozenset(m.uid for m in poll.snapshot.machines if m.uid in suspects and not is_back(m, poll))
 
 
@@ -83,7 +83,7 @@ def _came_back_unseen(poll: Poll, machine: Machine, record: Replacement) -> bool
     since, wiped_at = machine.node_ready_since, record.departed_at
     if since is None or wiped_at is None or not is_available(machine) or machine.name == record.successor:
         return False
-    began = poll.memory.started_at + poll.snapshot.server_ahead
+    began = poll.run_state.started_at + poll.snapshot.server_ahead
     return machine.created_at < wiped_at < since < began and not has_recovered(poll, machine)
 
 
@@ -124,7 +124,7 @@ def _may_be_its_own(poll: Poll, machine: Machine, found: Heartbeats) -> set[str]
     """Return the Nodes, except those that this run has seen silent since before it saw the Machine created."""
     if machine.uid in damage(poll):  # it is older than the run
         return set(found.beats)
-    if poll.memory.ages_since is not None and poll.memory.ages_since > poll.memory.started_at:
+    if poll.run_state.ages_since is not None and poll.run_state.ages_since > poll.run_state.started_at:
         return set(found.beats)  # the clock has been stepped, so the Machine may look newer than it is
     created = machine.created_at - poll.snapshot.server_ahead
     return {node for node, beat in found.beats.items() if beat.seen_at >= created}

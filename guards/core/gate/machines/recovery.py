@@ -15,7 +15,7 @@ RECOVERED_AFTER = timedelta(minutes=5)
 def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
     """A stalled controller keeps reporting Ready, so on a connected cluster the Node must also have a heartbeat."""
     if (found := poll.snapshot.heartbeats) is None:
-        return has_recovered(poll, machine) and not poll.memory.connected
+        return has_recovered(poll, machine) and not poll.run_state.connected
     is_current = not (found.error or found.is_outdated(poll.now))
     return has_recovered(poll, machine) and is_current and found.pulse(machine.node) is Pulse.FRESH
 
@@ -27,7 +27,7 @@ def has_recovered(poll: Poll, machine: Machine) -> bool:
 
 def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer the machine must stay available. One that this run saw created only had to boot."""
-    if poll.snapshot.server_time - machine.created_at < poll.now - poll.memory.started_at:
+    if poll.snapshot.server_time - machine.created_at < poll.now - poll.run_state.started_at:
         return timedelta(0)
     return max(RECOVERED_AFTER - _seen_unchanged_for(poll, machine), timedelta(0))
 

@@ -18,11 +18,11 @@ COMPARE_CLOCKS = Remedy(
 
 def clock_findings(poll: Poll) -> Iterator[Finding]:
     """Yield the evidence that a clock is wrong, and its effect on timers and overrides."""
-    memory = poll.memory
-    if memory.jumping_since is not None and memory.ages_since is not None:
+    run_state = poll.run_state
+    if run_state.jumping_since is not None and run_state.ages_since is not None:
         text = (
-            f"the API server's clock has jumped: object ages are measured from {memory.ages_since:%H:%M:%S} UTC, and "
-            f"the run fails if it is still jumping at {memory.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC"
+            f"the API server's clock has jumped: object ages are measured from {run_state.ages_since:%H:%M:%S} UTC, "
+            f"and the run fails if it is still jumping at {run_state.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC"
         )
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
     if early := dated_ahead(poll):
@@ -34,7 +34,7 @@ def clock_findings(poll: Poll) -> Iterator[Finding]:
 
 def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
     """Yield the overrides that may outlast their `--for`. A run never changes an override."""
-    clock = poll.memory.clock
+    clock = poll.run_state.clock
     if clock.jumped_at is None or not clock.set_back:
         return
     close = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)

@@ -25,7 +25,7 @@ def past_the_deadline(
     poll: Poll, deadline: timedelta, used: timedelta, left: timedelta | None = None
 ) -> Iterator[Finding]:
     """`used` is the run's time so far, and `left` the caller's own estimate of the rest. A deadline of 0 is none."""
-    is_assumed = left is None and not any(poll.memory.replacement_times.values())
+    is_assumed = left is None and not any(poll.run_state.replacement_times.values())
     left = _time_left(poll) if left is None else left
     if poll.parameters.repair or not deadline or not left or used + left <= deadline:
         return
@@ -82,7 +82,7 @@ def _pending(poll: Poll) -> dict[Pool, int]:
 
 
 def _time_left(poll: Poll) -> timedelta:
-    measured = {pool: median_low(times) for pool, times in poll.memory.replacement_times.items() if times}
+    measured = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
     typical = median_low(measured.values()) if measured else PER_MACHINE
     times = {pool: count * measured.get(pool.reference, typical) for pool, count in _pending(poll).items()}
     if poll.parameters.enforce:

@@ -44,9 +44,9 @@ def _state(machine: Machine, poll: Poll) -> State:
         return State.DELETING
     if counts_as_ready(machine, poll):
         return State.READY
-    if is_new(machine, poll) and not poll.memory.milestones[machine.uid].was_ready:
+    if is_new(machine, poll) and not poll.run_state.milestones[machine.uid].was_ready:
         return State.STARTING
-    return State.UNSEEN if explained_by_outage(machine, poll.memory) else State.DOWN
+    return State.UNSEEN if explained_by_outage(machine, poll.run_state) else State.DOWN
 
 
 def _observed(machine: Machine, state: State, poll: Poll) -> Observed:

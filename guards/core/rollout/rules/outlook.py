@@ -42,7 +42,7 @@ def has_work(poll: Poll) -> bool:
 
     This can be true even when all machines are up to date.
     """
-    if poll.memory.workflow.is_stopping and stop_reached(poll):
+    if poll.run_state.workflow.is_stopping and stop_reached(poll):
         return True  # a held scale-down must not let it succeed
     return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
 
@@ -77,7 +77,7 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
     """Return why the run cannot finish this step however long it waits; None if it can."""
     if not poll.parameters.enforce or wanted(poll, step):
         return None
-    if poll.memory.workflow.is_stopping:
+    if poll.run_state.workflow.is_stopping:
         return stop_reached(poll)
     if poll.parameters.repair:
         return needs_an_operator(poll)

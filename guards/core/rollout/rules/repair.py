@@ -48,7 +48,7 @@ def outages(poll: Poll) -> Iterator[Finding]:
 
 
 def _has_failed(poll: Poll, machine: Machine) -> bool:
-    seen = poll.memory.milestones.get(machine.uid)
+    seen = poll.run_state.milestones.get(machine.uid)
     has_started = (seen is not None and seen.was_ready) or not may_be_starting(machine, poll)
     return has_started and is_down(machine, poll) and not (is_ready(machine) or is_empty(poll, machine))
 
@@ -76,7 +76,7 @@ def needs_an_operator(poll: Poll) -> Finding | None:
     """Return why the repair run can do nothing more by itself, or None. It first completes the current machine."""
     if wanted(poll, Scope.WORKERS) or counted(poll):
         return None
-    if deadlock := next((each for each in poll.memory.waits if each.rule == "deadlock"), None):
+    if deadlock := next((each for each in poll.run_state.waits if each.rule == "deadlock"), None):
         return _with_remedies(poll, Finding(deadlock.rule, deadlock.reason))
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     if any(_will_move(poll, turn) for turn in turns):

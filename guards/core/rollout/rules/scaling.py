@@ -13,31 +13,31 @@ from guards.core.run_state import Pin
 from guards.parameters import Scope
 
 
-def is_scaling(poll: Poll, ledger: LeaseState) -> bool:
+def is_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether a change of replicas explains every machine that is missing, starting or surplus."""
     uneven = [pool for pool in poll.pools if _shortfall(poll, pool) or len(_machines(poll, pool)) != pool.replicas]
-    explained = all(not _shortfall(poll, pool) or _has_grown(poll, pool, ledger) for pool in uneven)
+    explained = all(not _shortfall(poll, pool) or _has_grown(poll, pool, lease_state) for pool in uneven)
     return bool(uneven) and explained and not is_unreachable(poll.snapshot)
 
 
-def may_be_scaling(poll: Poll, ledger: LeaseState) -> bool:
+def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether preflight should keep waiting for pools that have fewer machines than replicas.
 
     It waits as long as a scale-up could explain the missing machines, but no longer than the run's progress timeout.
     """
     for scope in poll.scopes:
         short = [pool for pool in poll.snapshot.pools_of(scope) if _shortfall(poll, pool)]
-        lost = sum(_shortfall(poll, pool) for pool in short if _cannot_have_grown(poll, pool, ledger))
-        late = poll.now - poll.memory.started_at >= poll.progress_timeout(scope)
+        lost = sum(_shortfall(poll, pool) for pool in short if _cannot_have_grown(poll, pool, lease_state))
+        late = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
         if short and (late or lost > budget_of(poll, scope)):
             return False
     return True
 
 
-def _has_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
-    if _cannot_have_grown(poll, pool, ledger):
+def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
+    if _cannot_have_grown(poll, pool, lease_state):
         return False
-    shortfall, last = _shortfall(poll, pool), _last_seen(pool, ledger)
+    shortfall, last = _shortfall(poll, pool), _last_seen(pool, lease_state)
     available = pool.replicas - shortfall
     if last and pool.generation == last.generation + 1 and pool.replicas > last.replicas:
         return available >= filled(last)
@@ -49,8 +49,8 @@ def _has_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
     return 1 < shortfall < available and not (was_complete or never_resized)
 
 
-def _cannot_have_grown(poll: Poll, pool: Pool, ledger: LeaseState) -> bool:
-    machines, last = _machines(poll, pool), _last_seen(pool, ledger)
+def _cannot_have_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
+    machines, last = _machines(poll, pool), _last_seen(pool, lease_state)
     living = [m for m in machines if m.deleting_since is None]
     if len(living) < min(len(machines), pool.replicas) or not all(is_available(m) or is_young(m, poll) for m in living):
         return True
@@ -72,8 +72,8 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
     return bool(pool.sets) and sum(each.replicas for each in pool.sets) == len(machines)
 
 
-def _last_seen(pool: Pool, ledger: LeaseState) -> Pin | None:
-    return ledger.progress.pinned.get(pool.uid) if ledger.progress else None
+def _last_seen(pool: Pool, lease_state: LeaseState) -> Pin | None:
+    return lease_state.progress.pinned.get(pool.uid) if lease_state.progress else None
 
 
 def _shortfall(poll: Poll, pool: Pool) -> int:

@@ -26,5 +26,5 @@ def stop_reached(poll: Poll) -> Finding | None:
     if not unfinished:
         return None
     gist = f"the run was stopped between two machines, so the rollout of {few(unfinished)} stays held"
-    text = "; ".join((gist, *unused_preparations(poll.memory.preparations)))
+    text = "; ".join((gist, *unused_preparations(poll.run_state.preparations)))
     return Finding("stopped", text, remedies=(new_run(commands.submit(poll), text=CONTINUE),), gist=gist)

@@ -31,17 +31,17 @@ BOOTS_KEPT = 8
 
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
-    memory, ahead = poll.memory, poll.snapshot.server_ahead
-    jump = _since_earlier_pod(poll) if memory.server_ahead is None else ahead - memory.server_ahead
+    run_state, ahead = poll.run_state, poll.snapshot.server_ahead
+    jump = _since_earlier_pod(poll) if run_state.server_ahead is None else ahead - run_state.server_ahead
     if abs(jump) > LARGEST_SKEW:
         return _jumped(poll, jump)
-    if memory.server_ahead is None:
+    if run_state.server_ahead is None:
         return _at_first_poll(poll)
-    if memory.jumping_since is None:
-        return memory
-    calm = longer(memory.calm, poll.now)
+    if run_state.jumping_since is None:
+        return run_state
+    calm = longer(run_state.calm, poll.now)
     over = calm.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
-    return replace(memory, calm=calm, jumping_since=None if over else memory.jumping_since)
+    return replace(run_state, calm=calm, jumping_since=None if over else run_state.jumping_since)
 
 
 def _own_boot(poll: Poll) -> dict[str, datetime]:
@@ -51,28 +51,28 @@ def _own_boot(poll: Poll) -> dict[str, datetime]:
 
 def _since_earlier_pod(poll: Poll) -> timedelta:
     """Return how far the clock has jumped since a pod last ran on this host. Zero if none has."""
-    known = poll.memory.clock.boots
+    known = poll.run_state.clock.boots
     return next((at - known[each] for each, at in _own_boot(poll).items() if each in known), timedelta(0))
 
 
 def _jumped(poll: Poll, jump: timedelta) -> RunState:
-    memory, snapshot = poll.memory, poll.snapshot
-    earlier = memory.clock.set_back if memory.jumping_since else timedelta(0)
+    run_state, snapshot = poll.run_state, poll.snapshot
+    earlier = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
     clock = ClockRecord(_own_boot(poll), snapshot.server_time, max(earlier - jump, timedelta(0)))
-    since = memory.jumping_since or poll.now
+    since = run_state.jumping_since or poll.now
     return replace(
-        memory, server_ahead=snapshot.server_ahead, ages_since=poll.now, jumping_since=since, calm=None, clock=clock
+        run_state, server_ahead=snapshot.server_ahead, ages_since=poll.now, jumping_since=since, calm=None, clock=clock
     )
 
 
 def _at_first_poll(poll: Poll) -> RunState:
     """Take this pod's baselines, and keep counting ages from a jump that an earlier pod or run has seen."""
-    memory, ahead, own = poll.memory, poll.snapshot.server_ahead, _own_boot(poll)
-    others = [entry for entry in memory.clock.boots.items() if entry[0] not in own]
-    clock = replace(memory.clock, boots=dict([*others, *own.items()][-BOOTS_KEPT:]))
+    run_state, ahead, own = poll.run_state, poll.snapshot.server_ahead, _own_boot(poll)
+    others = [entry for entry in run_state.clock.boots.items() if entry[0] not in own]
+    clock = replace(run_state.clock, boots=dict([*others, *own.items()][-BOOTS_KEPT:]))
     inherited = clock.jumped_at and min(clock.jumped_at - ahead, poll.now)
-    ages_since = max(filter(None, (memory.ages_since, inherited)), default=None)
-    return replace(memory, server_ahead=ahead, ages_since=ages_since, clock=clock)
+    ages_since = max(filter(None, (run_state.ages_since, inherited)), default=None)
+    return replace(run_state, server_ahead=ahead, ages_since=ages_since, clock=clock)
 
 
 def dated_ahead(poll: Poll) -> list[Machine]:
@@ -83,7 +83,7 @@ def dated_ahead(poll: Poll) -> list[Machine]:
 
 def is_catching_up(poll: Poll, within: timedelta) -> bool:
     """Return whether all machines are Ready, but a step back has stopped their timers during the last `within`."""
-    clock, earliest = poll.memory.clock, poll.snapshot.server_time - within
+    clock, earliest = poll.run_state.clock, poll.snapshot.server_time - within
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
         return False
     dates = (m.ready_since or m.created_at for m in poll.snapshot.machines)
@@ -91,5 +91,5 @@ def is_catching_up(poll: Poll, within: timedelta) -> bool:
 
 
 def jumps_for_too_long(poll: Poll) -> bool:
-    since = poll.memory.jumping_since
+    since = poll.run_state.jumping_since
     return since is not None and poll.now - since >= JUMPING_LIMIT

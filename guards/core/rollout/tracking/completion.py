@@ -123,7 +123,7 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
     """
     if any(is_settling(machine, poll) for machine in poll.snapshot.machines_of(scope)):
         return None
-    return ROLLED.since(poll, scope, AFTER_UPDATE if scope in poll.memory.updated else None)
+    return ROLLED.since(poll, scope, AFTER_UPDATE if scope in poll.run_state.updated else None)
 
 
 def _all_pools(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:

@@ -41,18 +41,18 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
         return False
     if machine.unread or not machine.stale:
         return machine.ready is Ready.TRUE and not machine.unread
-    memory, now = poll.memory, poll.now
-    last = memory.seen.get(machine.uid, _at_a_first_look(machine, memory))
-    return last and now - memory.stale_since.get(machine.uid, now) <= KEPT_LIMIT
+    run_state, now = poll.run_state, poll.now
+    last = run_state.seen.get(machine.uid, _at_a_first_look(machine, run_state))
+    return last and now - run_state.stale_since.get(machine.uid, now) <= KEPT_LIMIT
 
 
-def _at_a_first_look(machine: Machine, memory: RunState) -> bool:
+def _at_a_first_look(machine: Machine, run_state: RunState) -> bool:
     """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
 
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
     pod's observation is not used while the workload cluster is unreachable, because rule G4 covers that case.
     """
-    remembered = memory.outage_since is None and memory.good_at is not None and _was_available(machine, memory)
+    remembered = run_state.outage_since is None and run_state.good_at is not None and _was_available(machine, run_state)
     return machine.ready is Ready.TRUE or remembered
 
 
@@ -64,33 +64,33 @@ def counts_as_available(machine: Machine, poll: Poll) -> bool:
     return counts_as_ready(machine, poll) and may_serve(machine)
 
 
-def explained_by_outage(machine: Machine, memory: RunState) -> bool:
+def explained_by_outage(machine: Machine, run_state: RunState) -> bool:
     """Return whether the machine appears not Ready only because the workload cluster is unreachable (rule G4).
 
     The only effect is that the machine does not count against the unavailability budget (rules G2 and G5). The result
     is False once the machine reports a current status, and for a machine created after the cluster was last seen
     reachable.
     """
-    if memory.outage_since is None or not may_serve(machine):
+    if run_state.outage_since is None or not may_serve(machine):
         return False
-    if _was_handed_over(machine, memory):
+    if _was_handed_over(machine, run_state):
         return True
     if machine.unread or not machine.stale:
         return machine.unread
-    return (bool(machine.node) and _was_available(machine, memory)) or _was_starting(machine, memory)
+    return (bool(machine.node) and _was_available(machine, run_state)) or _was_starting(machine, run_state)
 
 
-def _was_handed_over(machine: Machine, memory: RunState) -> bool:
+def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
     """Return whether this new control-plane machine was still starting when the workload cluster became unreachable,
     and its status has not been updated since.
 
     This applies only to the one machine that may be not Ready while the next old machine is being deleted (rule G3).
     """
-    if memory.handover is None or memory.handover.starting != machine.uid:
+    if run_state.handover is None or run_state.handover.starting != machine.uid:
         return False
-    if memory.handover.inferred:
-        return is_hidden(machine) or machine.uid not in memory.was_ready
-    reported, good = machine.ready_since, memory.good_at
+    if run_state.handover.inferred:
+        return is_hidden(machine) or machine.uid not in run_state.was_ready
+    reported, good = machine.ready_since, run_state.good_at
     return is_hidden(machine) or (reported is not None and good is not None and reported <= good)
 
 
@@ -100,30 +100,30 @@ def counts_as_down(machine: Machine, poll: Poll) -> bool:
     A machine counts as down if it is not Ready, unless that status can be explained by an outage of the workload
     cluster's API.
     """
-    return not counts_as_ready(machine, poll) and not explained_by_outage(machine, poll.memory)
+    return not counts_as_ready(machine, poll) and not explained_by_outage(machine, poll.run_state)
 
 
-def _was_available(machine: Machine, memory: RunState) -> bool:
+def _was_available(machine: Machine, run_state: RunState) -> bool:
     """Return whether the machine was available when this run last saw its status, in this pod or an earlier one.
 
     If the run started during an outage, the machine is assumed to have been available, and the run waits for
     connectivity.
     """
-    if machine.uid in memory.seen or memory.good_at is None:
-        return memory.seen.get(machine.uid, not memory.forgetful)
-    return machine.created_at <= memory.good_at and machine.uid not in memory.unavailable
+    if machine.uid in run_state.seen or run_state.good_at is None:
+        return run_state.seen.get(machine.uid, not run_state.forgetful)
+    return machine.created_at <= run_state.good_at and machine.uid not in run_state.unavailable
 
 
-def _was_starting(machine: Machine, memory: RunState) -> bool:
+def _was_starting(machine: Machine, run_state: RunState) -> bool:
     """Return whether the workload cluster's API just recovered from an outage that began while this new machine was
     starting.
 
     The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
     another.
     """
-    way = memory.milestones.get(machine.uid)
-    known = memory.good_at is not None and machine.created_at <= memory.good_at
-    return memory.sight is not None and known and not machine.outdated and way is not None and not way.was_ready
+    way = run_state.milestones.get(machine.uid)
+    known = run_state.good_at is not None and machine.created_at <= run_state.good_at
+    return run_state.sight is not None and known and not machine.outdated and way is not None and not way.was_ready
 
 
 def is_unreachable(snapshot: Snapshot) -> bool:
@@ -143,8 +143,8 @@ def _is_unreachable(snapshot: Snapshot) -> bool:
 
 def note_stale(poll: Poll) -> RunState:
     """Record since when each machine's status has been stale."""
-    known, stale = poll.memory.stale_since, (m for m in others(poll.snapshot) if m.stale)
-    return replace(poll.memory, stale_since={m.uid: known.get(m.uid, poll.now) for m in stale})
+    known, stale = poll.run_state.stale_since, (m for m in others(poll.snapshot) if m.stale)
+    return replace(poll.run_state, stale_since={m.uid: known.get(m.uid, poll.now) for m in stale})
 
 
 def note_outage(poll: Poll) -> RunState:
@@ -152,14 +152,14 @@ def note_outage(poll: Poll) -> RunState:
 
     An outage ends only once the cluster has been reachable without interruption for a minute (`SIGHT_PERIOD`).
     """
-    memory, now = poll.memory, poll.now
+    run_state, now = poll.run_state, poll.now
     if is_unreachable(poll.snapshot):
-        return replace(memory, outage_since=memory.outage_since or now, sight=None)
-    if memory.outage_since is None:
-        return memory
-    sight = longer(memory.sight, now)
+        return replace(run_state, outage_since=run_state.outage_since or now, sight=None)
+    if run_state.outage_since is None:
+        return run_state
+    sight = longer(run_state.sight, now)
     over = now - sight.since >= SIGHT_PERIOD
-    return replace(memory, outage_since=None if over else memory.outage_since, sight=sight)
+    return replace(run_state, outage_since=None if over else run_state.outage_since, sight=sight)
 
 
 def note_seen(poll: Poll) -> RunState:
@@ -167,13 +167,13 @@ def note_seen(poll: Poll) -> RunState:
 
     Call this after `note_outage`, which records whether the workload cluster is reachable.
     """
-    memory, rest = poll.memory, others(poll.snapshot)
+    run_state, rest = poll.run_state, others(poll.snapshot)
     ours = [m for m in rest if poll.parameters.covers(m.scope) or poll.snapshot.pools_of(m.scope)]
     return replace(
-        memory,
+        run_state,
         seen=dict.fromkeys(seen_available(poll.snapshot), True) | dict(_seen(rest, poll)),
         unavailable=frozenset(m.uid for m in ours if not _is_or_was_available(m, poll)),
-        good_at=poll.snapshot.server_time if memory.outage_since is None else memory.good_at,
+        good_at=poll.snapshot.server_time if run_state.outage_since is None else run_state.good_at,
     )
 
 
@@ -183,14 +183,14 @@ def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]
     If a machine's status stays out of date while the workload cluster is reachable, the value becomes False. A later
     outage of the cluster does not reset it.
     """
-    memory = poll.memory
+    run_state = poll.run_state
     for machine in machines:
         if not is_hidden(machine):
             yield machine.uid, is_ready(machine)
-        elif memory.outage_since is None:
+        elif run_state.outage_since is None:
             yield machine.uid, counts_as_ready(machine, poll)
-        elif machine.uid in memory.seen:
-            yield machine.uid, memory.seen[machine.uid]
+        elif machine.uid in run_state.seen:
+            yield machine.uid, run_state.seen[machine.uid]
         elif _may_have_come_up(machine, poll):
             yield machine.uid, True
 
@@ -200,14 +200,14 @@ def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
 
     This can be true only at the first poll after a step's pod starts.
     """
-    memory, way = poll.memory, poll.memory.milestones.get(machine.uid)
+    run_state, way = poll.run_state, poll.run_state.milestones.get(machine.uid)
     starting = bool(machine.node) and is_young(machine, poll) and not (way and way.was_ready)
-    return starting and memory.looked_at is None and not memory.forgetful
+    return starting and run_state.looked_at is None and not run_state.forgetful
 
 
 def _is_or_was_available(machine: Machine, poll: Poll) -> bool:
     if not is_hidden(machine):
         return is_available(machine)
-    if poll.memory.outage_since is None:
+    if poll.run_state.outage_since is None:
         return counts_as_available(machine, poll)
-    return _was_available(machine, poll.memory)
+    return _was_available(machine, poll.run_state)

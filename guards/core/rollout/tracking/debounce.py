@@ -39,7 +39,7 @@ class Sustained:
         `of` names the group of machines that the condition is about, such as the control plane or the workers. `period`
         overrides how long it must last.
         """
-        streak = poll.memory.sustained.get((self.name, of))
+        streak = poll.run_state.sustained.get((self.name, of))
         return streak.since if streak and streak.lasted(poll.now, self.looks, period or self.period) else None
 
     def is_awaited(self, poll: Poll, scope: Scope) -> bool:
@@ -49,5 +49,7 @@ class Sustained:
         It counts after a minimum number of polls and a minimum time. Only the machines of `scope` (control plane or
         workers) are examined, unless the condition applies to both (`in_every_step`).
         """
-        begun = [of for name, of in poll.memory.sustained if name == self.name and (self.in_every_step or of == scope)]
+        begun = [
+            of for name, of in poll.run_state.sustained if name == self.name and (self.in_every_step or of == scope)
+        ]
         return any(self.since(poll, of) is None for of in begun)

@@ -23,20 +23,20 @@ def note_handover(poll: Poll) -> RunState:
     `note_seen`.
     """
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        return poll.memory
-    poll = replace(poll, memory=_without_what_is_over(poll))
-    memory, known = poll.memory, poll.memory.handover
+        return poll.run_state
+    poll = replace(poll, run_state=_without_what_is_over(poll))
+    run_state, known = poll.run_state, poll.run_state.handover
     if is_unreachable(poll.snapshot) and (missed := _missed(poll)):
-        return replace(memory, handover=missed)
+        return replace(run_state, handover=missed)
     pair = _pair(poll)
     if pair is None or not _may_begin(pair[1], poll):
-        return memory
+        return run_state
     deleting, starting = pair
     if known is not None and known.deleting == deleting.uid:
-        return replace(memory, handover=replace(known, starting=starting.uid))
+        return replace(run_state, handover=replace(known, starting=starting.uid))
     assert deleting.deleting_since is not None
     since = poll.now - age(deleting.deleting_since, poll)
-    return replace(memory, handover=Handover(deleting.uid, starting.uid, since))
+    return replace(run_state, handover=Handover(deleting.uid, starting.uid, since))
 
 
 def _missed(poll: Poll) -> Handover | None:
@@ -45,9 +45,9 @@ def _missed(poll: Poll) -> Handover | None:
     The evidence is that the new machine has a Node and the provider has already begun to replace another machine.
     Return that overlap, or None.
     """
-    machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.memory.handover
+    machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.run_state.handover
     deleting = [m for m in machines if m.deleting_since is not None]
-    joined = [m for m in machines if m not in deleting and _is_starting(m, poll.memory) and _is_new(m, poll)]
+    joined = [m for m in machines if m not in deleting and _is_starting(m, poll.run_state) and _is_new(m, poll)]
     if len(joined) != 1 or (known is not None and known.starting == joined[0].uid):
         return None
     if len(deleting) == 1 and deleting[0].deleting_since is not None:
@@ -58,10 +58,10 @@ def _missed(poll: Poll) -> Handover | None:
 
 
 def _without_what_is_over(poll: Poll) -> RunState:
-    memory, control_plane = poll.memory, poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    was_ready = memory.was_ready.union(m.uid for m in control_plane if is_ready(m)) & {m.uid for m in control_plane}
-    known = memory.handover if memory.handover and _lasts(memory.handover, memory, control_plane) else None
-    return replace(memory, was_ready=was_ready, handover=known)
+    run_state, control_plane = poll.run_state, poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    was_ready = run_state.was_ready.union(m.uid for m in control_plane if is_ready(m)) & {m.uid for m in control_plane}
+    known = run_state.handover if run_state.handover and _lasts(run_state.handover, run_state, control_plane) else None
+    return replace(run_state, was_ready=was_ready, handover=known)
 
 
 def handed_over(poll: Poll) -> Machine | None:
@@ -70,11 +70,11 @@ def handed_over(poll: Poll) -> Machine | None:
     The unavailability budget tolerates this for a limited time (rule G3). None if there is no such machine or that time
     is over.
     """
-    pair, known = _pair(poll), poll.memory.handover
+    pair, known = _pair(poll), poll.run_state.handover
     if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
         return None
     over = ends_in(known, poll) <= timedelta(0)
-    return None if over or not _is_starting(pair[1], poll.memory) else pair[1]
+    return None if over or not _is_starting(pair[1], poll.run_state) else pair[1]
 
 
 def ends_in(handover: Handover, poll: Poll) -> timedelta:
@@ -107,29 +107,29 @@ def _may_begin(starting: Machine, poll: Poll) -> bool:
     """
     living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
     fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
-    return fits and _is_new(starting, poll) and _is_starting(starting, poll.memory)
+    return fits and _is_new(starting, poll) and _is_starting(starting, poll.run_state)
 
 
 def _is_new(machine: Machine, poll: Poll) -> bool:
-    since_the_run_began = poll.now - poll.memory.started_at
+    since_the_run_began = poll.now - poll.run_state.started_at
     return age(machine.created_at, poll) < max(poll.parameters.control_plane_timeout, since_the_run_began)
 
 
-def _is_starting(machine: Machine, memory: RunState) -> bool:
+def _is_starting(machine: Machine, run_state: RunState) -> bool:
     """Return whether the machine has a Node but has not been Ready in this run.
 
     A machine that was Ready earlier and is down now has failed, so it does not count as starting.
     """
     if machine.updating or machine.update_changed_at:
         return False
-    return bool(machine.node) and not machine.foreign and machine.uid not in memory.was_ready
+    return bool(machine.node) and not machine.foreign and machine.uid not in run_state.was_ready
 
 
-def _lasts(handover: Handover, memory: RunState, machines: tuple[Machine, ...]) -> bool:
+def _lasts(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
     """Return whether the period in which one control-plane machine starts while another is deleted may still be going
     on.
 
     The period ends when the deleted machine is gone. It never ends during an outage of the workload cluster's API,
     because the machines' state is then unknown.
     """
-    return memory.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)
+    return run_state.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -31,16 +31,16 @@ def note_milestones(poll: Poll) -> RunState:
 
     Also record when the control plane and the workers each last made progress.
     """
-    memory, machines = poll.memory, poll.snapshot.machines
-    known, now = memory.milestones, poll.now
+    run_state, machines = poll.run_state, poll.snapshot.machines
+    known, now = run_state.milestones, poll.now
     milestones = {m.uid: _milestone(known.get(m.uid), m, now) for m in machines}
-    progress = dict(memory.progress)
+    progress = dict(run_state.progress)
     for scope in SCOPES:
         if scope not in progress:
-            progress[scope] = Progress(memory.started_at, "the run began")
+            progress[scope] = Progress(run_state.started_at, "the run began")
         elif reached := _reached(poll, milestones, scope):
             progress[scope] = Progress(poll.now, reached)
-    return replace(memory, milestones=milestones, progress=progress)
+    return replace(run_state, milestones=milestones, progress=progress)
 
 
 def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
@@ -70,7 +70,7 @@ def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
     Each stage is reported once, even if the machine flaps. The first poll after a pod restart skips Ready machines that
     have no saved stage, because they may have been Ready all along.
     """
-    before, resumed = poll.memory.milestones, poll.memory.looked_at is None
+    before, resumed = poll.run_state.milestones, poll.run_state.looked_at is None
     if after == before:
         return ""
     counts = _is_progress(poll, scope)

@@ -19,7 +19,7 @@ def pin(pool: Pool) -> Pin:
 
 def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
-    known = poll.memory.pinned.get(pool.uid)
+    known = poll.run_state.pinned.get(pool.uid)
     return _has_old_machines(poll.snapshot, pool) or (known is not None and not known.idle)
 
 
@@ -29,7 +29,7 @@ def is_bystander(poll: Poll, known: Pin) -> bool:
     A pool takes no part if it has had no machines to replace. For the control plane, this holds only once a worker pool
     has had machines to replace.
     """
-    return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.memory.pinned.values()))
+    return known.idle and (known.scope is Scope.WORKERS or not all(p.idle for p in poll.run_state.pinned.values()))
 
 
 def filled(known: Pin) -> int:
@@ -47,7 +47,7 @@ def note_pins(poll: Poll) -> RunState:
     For a pool that is already recorded, update details such as how many of its replicas have had a Ready machine. Call
     `note_milestones` first, because it records which machines have been Ready.
     """
-    known = poll.memory.pinned
+    known = poll.run_state.pinned
     rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
     pins = {
         pool.uid: _updated(poll, pool, known[pool.uid]) if pool.uid in known else _first(poll, pool, rolling=rolling)
@@ -56,7 +56,7 @@ def note_pins(poll: Poll) -> RunState:
     kept = {
         uid: each for uid, each in known.items() if each.scope is Scope.CONTROL_PLANE or not (rolling and each.idle)
     }
-    return replace(poll.memory, pinned=kept | pins)
+    return replace(poll.run_state, pinned=kept | pins)
 
 
 def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
@@ -65,7 +65,7 @@ def _first(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
     If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
     was started to roll out this pool.
     """
-    first_poll, idle = not poll.memory.pinned, not is_replacing(poll, pool)
+    first_poll, idle = not poll.run_state.pinned, not is_replacing(poll, pool)
     new = replace(pin(pool), idle=idle, template=pool.template if first_poll and poll.parameters.enforce else "")
     machines = poll.snapshot.machines_in(pool)
     established = sum(_was_ready(m, poll) or not is_young(m, poll) for m in machines)
@@ -85,7 +85,7 @@ def _updated(poll: Poll, pool: Pool, known: Pin) -> Pin:
 
 
 def _was_ready(machine: Machine, poll: Poll) -> bool:
-    return poll.memory.milestones[machine.uid].was_ready
+    return poll.run_state.milestones[machine.uid].was_ready
 
 
 def _has_old_machines(snapshot: Snapshot, pool: Pool) -> bool:

@@ -36,21 +36,21 @@ def note_holds(poll: Poll) -> RunState:
     passing = {CHECK + check.name for check in readings}
     passing -= {CHECK + check.name for check, reading in readings.items() if reading.passing_since is None}
     return replace(
-        poll.memory,
-        preparations={name: counted(one) for name, one in poll.memory.preparations.items()},
-        blamed={subject: hooks for subject, hooks in poll.memory.blamed.items() if subject not in passing},
+        poll.run_state,
+        preparations={name: counted(one) for name, one in poll.run_state.preparations.items()},
+        blamed={subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject not in passing},
     )
 
 
 def with_preparations(poll: Poll) -> Poll:
     """Return the poll with the preparations and the blame updated. Call this after the rounds have been updated."""
-    known = {**poll.memory.preparations, **dict(_begun(poll))}
+    known = {**poll.run_state.preparations, **dict(_begun(poll))}
     found = {name: _followed(poll, name, one) for name, one in known.items() if not _has_departed(poll, name, one)}
-    blamed = {subject: hooks for subject, hooks in poll.memory.blamed.items() if subject.startswith(CHECK)}
+    blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject.startswith(CHECK)}
     for name, one in found.items():
         suspect = one.hooks if one.is_recent(poll.snapshot.server_time) else ""
         subjects = filter(None, map(subject_of, _obstacles(poll, name)))
-        blamed |= {each: hooks for each in subjects if (hooks := poll.memory.blamed.get(each, suspect))}
+        blamed |= {each: hooks for each in subjects if (hooks := poll.run_state.blamed.get(each, suspect))}
     return poll.remembering(preparations=found, blamed=blamed)
 
 
@@ -61,14 +61,14 @@ def may_leave(poll: Poll, machine: str) -> bool:
 
 def next_preparation_poll(poll: Poll) -> timedelta:
     """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
-    watched = any(one.needs_a_person or not one.is_stale for one in poll.memory.preparations.values())
+    watched = any(one.needs_a_person or not one.is_stale for one in poll.run_state.preparations.values())
     return EXCUSED / 2 if watched else timedelta.max
 
 
 def _begun(poll: Poll) -> Iterator[tuple[str, Preparation]]:
     now = poll.snapshot.server_time
-    for each in poll.memory.rounds:
-        last = poll.memory.preparations.get(each.machine)
+    for each in poll.run_state.rounds:
+        last = poll.run_state.preparations.get(each.machine)
         if each.stage is Stage.PREPARE and not each.finished and (last is None or last.round != each.number):
             hooks = " and ".join(f"{phase} ({', '.join(names_in_call(call))})" for phase, call in each.calls.items())
             repeats = last.repeats + last.is_stale if last else 0
@@ -88,7 +88,7 @@ def _followed(poll: Poll, name: str, one: Preparation) -> Preparation:
     one = _with_stable_for(poll, replace(one, ended_at=None if running else one.ended_at or now), obstacles)
     settling = one.stable_at is not None and now < one.stable_at and all(map(_is_stable_for, obstacles))
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
-    excused = (running or settling or may_leave(poll, name)) and not poll.memory.workflow.suspended
+    excused = (running or settling or may_leave(poll, name)) and not poll.run_state.workflow.suspended
     only_hooks = {each.rule for each in obstacles} == {"hook"}
     return replace(one, counts_from=now + EXCUSED if excused else now, needs_a_person=one.is_exhausted and only_hooks)
 

@@ -12,17 +12,21 @@ def note_replacements(poll: Poll) -> RunState:
 
     At the first poll, also record each pool's size and the machines that are already starting.
     """
-    if not poll.memory.sizes:
+    if not poll.run_state.sizes:
         starting = (m for m in poll.machines if m.ready is not Ready.TRUE and _is_starting(m, poll))
         sizes = {pool.uid: pool.replicas for pool in poll.pools}
-        poll = replace(poll, memory=replace(poll.memory, sizes=sizes, arriving=frozenset(m.uid for m in starting)))
-    return replace(poll.memory, replaced=max(poll.memory.replaced, sum(_replaced(pool, poll) for pool in poll.pools)))
+        poll = replace(
+            poll, run_state=replace(poll.run_state, sizes=sizes, arriving=frozenset(m.uid for m in starting))
+        )
+    return replace(
+        poll.run_state, replaced=max(poll.run_state.replaced, sum(_replaced(pool, poll) for pool in poll.pools))
+    )
 
 
 def is_new(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
-    began = poll.memory.started_at + poll.snapshot.server_ahead
-    return not machine.foreign and (machine.created_at >= began or machine.uid in poll.memory.arriving)
+    began = poll.run_state.started_at + poll.snapshot.server_ahead
+    return not machine.foreign and (machine.created_at >= began or machine.uid in poll.run_state.arriving)
 
 
 def _is_starting(machine: Machine, poll: Poll) -> bool:
@@ -40,5 +44,5 @@ def _replaced(pool: Pool, poll: Poll) -> int:
     """
     living = [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
     new = [m for m in living if is_new(m, poll)]
-    vacated = poll.memory.sizes.get(pool.uid, 0) - (len(living) - len(new))
+    vacated = poll.run_state.sizes.get(pool.uid, 0) - (len(living) - len(new))
     return max(0, min(vacated, sum(map(is_ready, new))))

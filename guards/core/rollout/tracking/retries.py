@@ -19,7 +19,7 @@ def note_attempts(poll: Poll) -> RunState:
     This must run before `note_milestones`. That function records every machine as seen, after which none would look
     new.
     """
-    return replace(poll.memory, attempts={pool.uid: _attempts(poll, pool) for pool in poll.snapshot.pools})
+    return replace(poll.run_state, attempts={pool.uid: _attempts(poll, pool) for pool in poll.snapshot.pools})
 
 
 def lost(poll: Poll, pool: Pool) -> int:
@@ -27,7 +27,7 @@ def lost(poll: Poll, pool: Pool) -> int:
 
     Every machine created in that period counts as failed, unless it is still starting.
     """
-    known = poll.memory.attempts.get(pool.uid)
+    known = poll.run_state.attempts.get(pool.uid)
     return max(0, known.created - _starting(poll, pool)) if known else 0
 
 
@@ -53,18 +53,18 @@ def backlog(poll: Poll, pool: Pool) -> int:
 
 
 def _attempts(poll: Poll, pool: Pool) -> Attempts:
-    known, left = poll.memory.attempts.get(pool.uid), backlog(poll, pool)
+    known, left = poll.run_state.attempts.get(pool.uid), backlog(poll, pool)
     # `rollout.after` starts a rollout with a new MachineSet and no new generation.
     revision = "/".join([str(pool.generation), *(each.name for each in pool.sets if not each.outdated)])
     if known is None or known.revision != revision or left < known.backlog:
         return Attempts(revision, left, _starting(poll, pool))
-    resumed = poll.memory.looked_at is None  # the Lease keeps no milestones of Ready machines
-    new = (m for m in _living(poll, pool) if m.uid not in poll.memory.milestones)
+    resumed = poll.run_state.looked_at is None  # the Lease keeps no milestones of Ready machines
+    new = (m for m in _living(poll, pool) if m.uid not in poll.run_state.milestones)
     return replace(known, created=known.created + sum(not (resumed and m.ready is Ready.TRUE) for m in new))
 
 
 def _starting(poll: Poll, pool: Pool) -> int:
-    reached = (poll.memory.milestones.get(m.uid) for m in _living(poll, pool) if m.ready is not Ready.TRUE)
+    reached = (poll.run_state.milestones.get(m.uid) for m in _living(poll, pool) if m.ready is not Ready.TRUE)
     return sum(each is None or not each.was_ready for each in reached)
 
 

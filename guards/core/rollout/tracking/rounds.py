@@ -7,7 +7,7 @@ from guards.core.rounds import Round
 
 def calling_rounds(poll: Poll) -> list[Round]:
     """Return the unfinished rounds that are at a stage with hooks."""
-    return [each for each in poll.memory.rounds if each.stage.runs_hooks and not each.finished]
+    return [each for each in poll.run_state.rounds if each.stage.runs_hooks and not each.finished]
 
 
 def is_in_hooks(poll: Poll) -> bool:

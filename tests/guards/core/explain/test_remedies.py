@@ -71,8 +71,8 @@ def test_etcd_of_kubeadm_is_checked_without_talosctl():
 
 
 def test_repair_run_and_retry_each_stop_the_active_run_once():
-    memory = {"last_copies": frozenset({"w-1"})}
-    poll = make_poll(w="old+broken old old", records=[record("w", "w-1")], checks=encode([CHECK]), memory=memory)
+    run_state = {"last_copies": frozenset({"w-1"})}
+    poll = make_poll(w="old+broken old old", records=[record("w", "w-1")], checks=encode([CHECK]), run_state=run_state)
     runs = [remedy for remedy in remedies(poll, active=True) if remedy.ends_with_a_run]
     assert [run.first.count(stop_active_run(poll)) for run in runs] == [1, 1]
 

@@ -74,7 +74,7 @@ ALWAYS = {
     ),
     "overridden": ({"overrides": [override("MachineSet", "w-old", generation=1, floor=2)]}, ("override", "operator")),
     "scope": ({"scope": "control-plane"}, ("scope", f"{SUBMIT} --scope workers")),
-    "restored": ({"memory": {"restored": "Machines"}}, ("new-run", f"restored; next: start a run: {SUBMIT}")),
+    "restored": ({"run_state": {"restored": "Machines"}}, ("new-run", f"restored; next: start a run: {SUBMIT}")),
     "hold": (
         {"cluster": {"marks": {"capi-rollout/hold": ""}}},
         ("hold", f"homelab capi-rollout/hold-; then start a run: {SUBMIT}"),
@@ -142,7 +142,7 @@ ORDER = {
     "unsupported": (UNSUPPORTED, None),
     "unsupported-moving": (UNSUPPORTED | {"cp": "deleting leaving rebooting"}, ("order", "(cp-1, cp-2, cp-3)")),
     "unsupported-updating": (UNSUPPORTED | {"cp": "new updated new"}, ("order", "in-place update of cp-2")),
-    "unsupported-short": (UNSUPPORTED | {"memory": {"control_plane_size": 5}}, ("order", "3 of 5")),
+    "unsupported-short": (UNSUPPORTED | {"run_state": {"control_plane_size": 5}}, ("order", "3 of 5")),
     "surplus-skips": ({"cp": OLD, "w": SURPLUS}, None),
     "broken-skips": ({"cp": OLD, "w": BROKEN}, None),
     "broken-beside-a-replacement": ({"cp": "old old", "w": BROKEN, "records": [record("cp")]}, FIRST),
@@ -207,7 +207,7 @@ def test_repair_run_replaces_the_order_and_the_budget_but_keeps_the_other_holds(
 
 
 def pinned(template, uid="uid-w"):
-    return {"memory": {"pinned": {uid: Pin("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
+    return {"run_state": {"pinned": {uid: Pin("MachineDeployment", "w", WORKERS, 1, 3, None, template)}}}
 
 
 CHANGED = ("new-run", f"changed during this run; next: start a run, unless the trigger has queued one: {SUBMIT}")

@@ -16,7 +16,7 @@ from tests.support.gate.preconditions import with_results
 BROKEN, DEGRADED = "old+broken old old", "old+degraded old old"
 BOTH = {"w": OLD, "x": OLD}
 PARKED = {"w_pool": {"paused": ("MachineDeployment w",)}}
-SUSPENDED = {"memory": {"workflow": WorkflowState(suspended=True)}}
+SUSPENDED = {"run_state": {"workflow": WorkflowState(suspended=True)}}
 HOLD = {"cluster": {"marks": {"capi-rollout/hold": "maintenance"}}}
 TWO_OLD_SETS = {"sets": (machine_set("w-old", 1), machine_set("w-new", 2, outdated=True), machine_set("w-next", 0))}
 APPROVAL = '{"": {"afterFirstMachine": true}}'
@@ -110,7 +110,7 @@ def test_run_has_work_left_while_a_pool_in_its_scope_needs_a_machine_removed_or_
     assert (has_work(poll), has_repairs(poll)) == (work, repairs)
 
 
-RESTORED = {"memory": {"restored": "Machines"}}
+RESTORED = {"run_state": {"restored": "Machines"}}
 UPGRADE = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new"}
 REPLACED_AGAIN = {"w": "old+broken new new", "records": [record("w", "w-1")], "scope": "control-plane", "canary": SOAK}
 OF_CP, OF_W = "TalosControlPlane cp", "MachineDeployment w"

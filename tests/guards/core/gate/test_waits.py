@@ -44,13 +44,13 @@ def test_removing_a_broken_machine_needs_no_approval_unless_another_replacement_
     loss: Loss, stored: list[object], rules: str
 ) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
-    poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, memory=SUSPENDED)
+    poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, run_state=SUSPENDED)
     found = waits(poll, WORKER_POOL, removal(W_2, loss=loss))
     assert [(each.rule, each.pool, each.before) for each in found] == [(rule, SUBJECT, "w-2") for rule in rules.split()]
 
 
 def test_a_suspended_workflow_waits_for_argo_resume() -> None:
-    poll = make_poll(memory=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
+    poll = make_poll(run_state=SUSPENDED, workflow_namespace="argo", workflow_name="run-1")
     (wait,) = waits(poll, WORKER_POOL, removal(W_2))
     assert (wait.key, wait.remedies[0].command) == ("argo", "argo resume -n argo run-1")
     assert waits(make_poll(), WORKER_POOL, removal(W_2)) == ()
@@ -72,7 +72,7 @@ def test_wait_reasons_list_the_soak_time_first_and_failing_checks_before_recentl
 def test_cli_uses_the_reasons_for_waiting_that_the_run_stored_instead_of_recomputing_them() -> None:
     before, closing = Wait("soak", "", pool=SUBJECT, before="w-2"), Wait("soak", "", pool=SUBJECT)
     stored = (before, closing, replace(before, pool="other"), replace(closing, pool="other"))
-    poll = soaking(memory={"observes": True, "waits": stored})
+    poll = soaking(run_state={"observes": True, "waits": stored})
     assert (waits(poll, WORKER_POOL, removal(W_2)), waits_to_close(poll, RECORD)) == ((before,), [closing])
 
 
@@ -95,5 +95,5 @@ def test_hooks_soak_time_and_health_checks_that_delay_a_removal_are_listed_in_a_
 
 def test_check_that_fails_just_after_a_machines_before_hooks_names_them_as_a_possible_cause() -> None:
     prepared = {"w-2": Preparation(1, "beforeMachine evict", ago(20), ago(1), ended_at=ago(1))}
-    (wait,) = waits(make_poll(checks={CEPH: FAILING}, memory={"preparations": prepared}), WORKER_POOL, removal(W_2))
+    (wait,) = waits(make_poll(checks={CEPH: FAILING}, run_state={"preparations": prepared}), WORKER_POOL, removal(W_2))
     assert "this began with the hooks beforeMachine evict" in wait.seen

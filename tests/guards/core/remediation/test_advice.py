@@ -27,7 +27,7 @@ BOOTED = int((NOON - HOUR).timestamp())
 SILENT = Unanswered(NoAnswer.UNREACHABLE, "10.0.0.1: no answer")
 
 
-def memory(minutes: float = 60, **changes: object) -> RunState:
+def run_state(minutes: float = 60, **changes: object) -> RunState:
     """Return a RunState in which w-1 got its Node and went down `minutes` ago."""
     since = after(-60 * minutes)
     base = RunState(started_at=NOON - 2 * HOUR, down_since={STUCK.uid: since})
@@ -36,7 +36,7 @@ def memory(minutes: float = 60, **changes: object) -> RunState:
 
 
 def make_poll(seen: Snapshot, knowing: RunState | None = None, **told: object) -> Poll:
-    return Poll(seen, knowing or memory(), parameters(**told))
+    return Poll(seen, knowing or run_state(), parameters(**told))
 
 
 def act(
@@ -57,7 +57,7 @@ def test_remediation_candidates_are_down_machines_that_are_not_deleting_updating
 
 
 @pytest.mark.parametrize(
-    ("minutes", "ledger", "found"),
+    ("minutes", "lease_state", "found"),
     [
         (30, LeaseState(), True),
         (29.9, LeaseState(), False),
@@ -69,9 +69,9 @@ def test_remediation_candidates_are_down_machines_that_are_not_deleting_updating
     ids=["half an hour", "a little less", "act since", "act long ago", "act on another one", "refused act"],
 )
 def test_machine_counts_as_stuck_after_30_minutes_without_progress_or_a_remediation_action(
-    minutes: float, ledger: LeaseState, found: bool
+    minutes: float, lease_state: LeaseState, found: bool
 ) -> None:
-    one = candidate(make_poll(snapshot(STUCK), memory(minutes)), ledger, WORKERS)
+    one = candidate(make_poll(snapshot(STUCK), run_state(minutes)), lease_state, WORKERS)
     assert one == (STUCK if found else None)
 
 
@@ -100,7 +100,7 @@ HEARD = {STUCK.uid: SILENT, "uid-w-2": answer("node-w-2")}
 def test_time_that_a_machine_has_been_unreachable_is_reset_if_it_was_not_queried_for_over_five_minutes(
     minutes: float, since: float
 ) -> None:
-    before = memory(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
+    before = run_state(silent_since={STUCK.uid: after(-600)}, asked_at=after(-60 * minutes))
     found = note_answers(before, Round(NOON, HEARD, {}), (STUCK,), NOON)
     assert (found.silent_since, found.asked_at) == ({STUCK.uid: after(since)}, NOON)
 
@@ -109,7 +109,7 @@ def test_time_since_which_a_machine_has_been_unreachable_is_kept_across_a_pod_re
     """Check that a restarted pod, which has not queried the machine yet, continues the unreachable timer stored in the
     Lease.
     """
-    before = memory(silent_since={STUCK.uid: after(-600)})
+    before = run_state(silent_since={STUCK.uid: after(-600)})
     assert note_answers(before, Round(NOON, HEARD, {}), (STUCK,), NOON).silent_since == {STUCK.uid: after(-600)}
 
 
@@ -131,7 +131,7 @@ def test_requested_reboot_or_delete_is_marked_confirmed_pending_or_failed_by_the
     case: str,
 ) -> None:
     done, machines, silent, state = PROOFS[case]
-    seen = make_poll(snapshot(*machines, machine("w-2")), memory(silent_since=silent))
+    seen = make_poll(snapshot(*machines, machine("w-2")), run_state(silent_since=silent))
     assert proof_of(done, seen, Round(NOON, {}, {})) is state
 
 

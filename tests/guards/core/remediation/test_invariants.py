@@ -36,9 +36,9 @@ def broken(
 
     `acts` are the remediation records in the Lease; by default only the record that announces this action.
     """
-    order, ledger = Order(rung(action), facts.target, why), LeaseState(acts=acts or (act(facts, action),))
+    order, lease_state = Order(rung(action), facts.target, why), LeaseState(acts=acts or (act(facts, action),))
     try:
-        assert_before_act(order, Poll(facts.snapshot, facts.memory, facts.parameters), facts.answers, ledger)
+        assert_before_act(order, Poll(facts.snapshot, facts.run_state, facts.parameters), facts.answers, lease_state)
     except Violated as error:
         return set(re.findall(r"([a-z-]+) \(", str(error)))
     return set()

@@ -79,7 +79,7 @@ def of_whole_etcd(number: int, told: EtcdView | Unanswered | None) -> Change:
     return lambda world: world.with_etcd(number, told) if world.scope is Scope.CONTROL_PLANE else world
 
 
-def of_memory(**changes: object) -> Change:
+def of_run_state(**changes: object) -> Change:
     return lambda world: replace(world, before=replace(world.before, **changes))  # type: ignore[arg-type]
 
 
@@ -126,9 +126,9 @@ LESS: dict[str, Change] = {
     ),
     "probe Unknown": lambda world: world.with_cluster(remote_connection=Ready.UNKNOWN),
     "probe False": lambda world: world.with_cluster(remote_connection=Ready.FALSE),
-    "no sight": of_memory(steady=None),
+    "no sight": of_run_state(steady=None),
     "up to date unknown": of_pools(unknown=("MetalMachines are not granted",)),
-    "nothing seen before": of_memory(seen={}),
+    "nothing seen before": of_run_state(seen={}),
     "infrastructure not ready": of_machine(0, infrastructure_ready=False),
     "infrastructure of a neighbour": of_machine(1, infrastructure_ready=False),
 }
@@ -149,13 +149,14 @@ OTHER: dict[str, Change] = {
     "hold": lambda world: world.with_cluster(marks={"capi-rollout/hold": "x"}),
     "cluster paused": lambda world: world.with_cluster(paused=True),
     "restored": of_look(restored="Machines"),
-    "forgetful": of_memory(forgetful=True),
+    "forgetful": of_run_state(forgetful=True),
     "clock ahead": of_look(server_ahead=timedelta(hours=1)),
     "own node": lambda w: replace(w, parameters=w.parameters.model_copy(update={"node_name": w.target.node})),
     "no budget": lambda w: replace(w, parameters=w.parameters.model_copy(update={"max_remediations": 0})),
     "only reboots": lambda w: replace(w, parameters=w.parameters.model_copy(update={"remediate": "reboot"})),
     "all acts refused": lambda w: replace(
-        w, ledger=replace(w.ledger, acts=tuple(replace(act, state=State.REFUSED) for act in w.ledger.acts))
+        w,
+        lease_state=replace(w.lease_state, acts=tuple(replace(act, state=State.REFUSED) for act in w.lease_state.acts)),
     ),
     "target unreachable": of_answer(0, NO_ANSWER),
     "target left etcd": on_all(*(of_members(n, lambda rows: rows[1:]) for n in (1, 2)), of_whole_etcd(0, NO_ANSWER)),
@@ -267,8 +268,8 @@ def test_final_safety_invariants_accept_every_reboot_or_delete_that_the_remediat
     well, violations = WELL[scope, action], {}
     for name in sorted({**LESS, **OTHER}.keys() - {"no budget"}):
         now = changed(well, [name])
-        if now.target == well.target and not now.against(rung(action), well.memory):
-            violations[name] = now.violated(rung(action), well.memory)
+        if now.target == well.target and not now.against(rung(action), well.run_state):
+            violations[name] = now.violated(rung(action), well.run_state)
     assert {name: text for name, text in violations.items() if text} == {}
     assert len(violations) == allowed, sorted(violations)
 

@@ -61,8 +61,8 @@ def test_remediating_a_stuck_machine_is_blocked_unless_the_other_machines_are_kn
     healthy, regardless of the run state.
     """
     well, now = at_the_look(scope, action, number, **changes)
-    assert now.against(rung(action), well.memory) & {"R-others", "R-updating", "R-deleting"}
-    assert "available-peers" in now.violated(rung(action), well.memory)
+    assert now.against(rung(action), well.run_state) & {"R-others", "R-updating", "R-deleting"}
+    assert "available-peers" in now.violated(rung(action), well.run_state)
     assert now.order() is None
 
 
@@ -92,8 +92,8 @@ def test_remediation_is_blocked_while_another_machine_of_the_pool_is_missing_or_
     old = deleting(last.name, uid="uid-old", scope=scope, pool=last.pool)
     for machines in (gone, (*gone, new), (*gone, new, old), (*well.snapshot.machines, new)):
         now = replace(well, snapshot=replace(well.snapshot, machines=machines))
-        assert now.against(rung(action), well.memory)
-        assert "available-peers" in now.violated(rung(action), well.memory)
+        assert now.against(rung(action), well.run_state)
+        assert "available-peers" in now.violated(rung(action), well.run_state)
 
 
 @EACH
@@ -125,7 +125,7 @@ def test_down_control_plane_machine_always_blocks_remediating_a_worker(
     ill = tuple(replace(m, **changes) if m is others[0] else m for m in well.snapshot.machines)  # type: ignore[arg-type]
     now = replace(well, snapshot=replace(well.snapshot, machines=ill))
     assert (now.order() is None) is forbids
-    assert ("available-peers" in now.violated(rung(action), well.memory)) is forbids
+    assert ("available-peers" in now.violated(rung(action), well.run_state)) is forbids
 
 
 @EACH

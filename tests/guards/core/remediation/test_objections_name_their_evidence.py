@@ -33,7 +33,7 @@ def refused(minutes: float) -> Stuck:
     facts = worker()
     target, at = facts.target, after(-60 * minutes)
     act = RemediationRecord(Action.REBOOT, target.name, target.uid, at, "run-1", "uid-workers", 1, State.REFUSED, 1)
-    return replace(facts, ledger=LeaseState(acts=(act,)))
+    return replace(facts, lease_state=LeaseState(acts=(act,)))
 
 
 CASES: dict[str, tuple[Callable[[], Stuck], str, tuple[str, ...]]] = {
@@ -142,13 +142,13 @@ def test_message_for_blocked_remediation_gives_the_actual_and_desired_number_of_
 
 def test_message_names_the_rule_when_remediation_is_refused_because_of_unreliable_data() -> None:
     facts = worker()
-    memory, first = facts.memory, rung(Action.REBOOT)
-    assert facts.against(first, replace(memory, restored="resourceVersion went back")) == {"R-restored"}
-    assert facts.against(first, replace(memory, forgetful=True)) == {"R-memory"}
-    assert facts.against(first, replace(memory, down_before=frozenset({facts.target.uid}))) == {"R-before"}
-    assert facts.against(first, replace(memory, steady=None)) == {"R-sight"}
-    assert facts.against(first, replace(memory, steady=Streak(after(-59), 9))) == {"R-sight"}
-    assert facts.against(first, replace(memory, steady=Streak(after(-600), 2))) == {"R-sight"}
+    run_state, first = facts.run_state, rung(Action.REBOOT)
+    assert facts.against(first, replace(run_state, restored="resourceVersion went back")) == {"R-restored"}
+    assert facts.against(first, replace(run_state, forgetful=True)) == {"R-memory"}
+    assert facts.against(first, replace(run_state, down_before=frozenset({facts.target.uid}))) == {"R-before"}
+    assert facts.against(first, replace(run_state, steady=None)) == {"R-sight"}
+    assert facts.against(first, replace(run_state, steady=Streak(after(-59), 9))) == {"R-sight"}
+    assert facts.against(first, replace(run_state, steady=Streak(after(-600), 2))) == {"R-sight"}
 
 
 def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_a_reboot() -> None:
@@ -165,8 +165,8 @@ def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_
 
 def test_machine_unreachable_for_the_whole_stuck_after_period_may_be_deleted() -> None:
     facts = worker().with_answer(0, SILENT)
-    memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
-    assert facts.against(Rung(Action.DELETE, "unreachable for 30m"), memory) == set()
+    run_state = replace(facts.run_state, silent_since={facts.target.uid: after(-1800)})
+    assert facts.against(Rung(Action.DELETE, "unreachable for 30m"), run_state) == set()
 
 
 def test_etcd_member_is_matched_by_talos_host_name() -> None:
@@ -202,5 +202,5 @@ def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_re
 
 def test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
     facts = worker().with_answer(0, Unanswered(NoAnswer.DENIED, "10.0.1.1: denied"))
-    memory = replace(facts.memory, silent_since={facts.target.uid: after(-1800)})
-    assert facts.against(rung(Action.DELETE), memory) == {"R-silence"}
+    run_state = replace(facts.run_state, silent_since={facts.target.uid: after(-1800)})
+    assert facts.against(rung(Action.DELETE), run_state) == {"R-silence"}

@@ -29,14 +29,16 @@ def done(target: Machine, state: State = State.PROVEN, action: Action = Action.R
 
 def next_for(
     target: Machine,
-    ledger: LeaseState,
+    lease_state: LeaseState,
     etcd: dict[str, EtcdView | Unanswered] | None = None,
     silent: timedelta = HOUR,
     **told: str,
 ) -> Rung | Finding:
     poll = snapshot(target, *(m for m in OTHERS if target.name.startswith("cp-")))
-    memory = RunState(started_at=NOON - HOUR, silent_since={target.uid: NOON - silent})
-    return rung(target, Poll(poll, memory, parameters(**told)), ledger, Round(NOON, {target.uid: SILENT}, etcd or {}))
+    run_state = RunState(started_at=NOON - HOUR, silent_since={target.uid: NOON - silent})
+    return rung(
+        target, Poll(poll, run_state, parameters(**told)), lease_state, Round(NOON, {target.uid: SILENT}, etcd or {})
+    )
 
 
 def down_for_hours(target: Machine) -> RunState:
@@ -50,9 +52,9 @@ def test_unsuccessful_reboot_escalates_to_delete() -> None:
     assert found.action is Action.DELETE
 
 
-@pytest.mark.parametrize("ledger", [LeaseState(), done(down("w-1"))], ids=["unreachable", "rebooted"])
-def test_remediation_never_deletes_an_outdated_worker(ledger: LeaseState) -> None:
-    found = next_for(old("w-1"), ledger)
+@pytest.mark.parametrize("lease_state", [LeaseState(), done(down("w-1"))], ids=["unreachable", "rebooted"])
+def test_remediation_never_deletes_an_outdated_worker(lease_state: LeaseState) -> None:
+    found = next_for(old("w-1"), lease_state)
     assert isinstance(found, Finding)
     assert "it is outdated (version v1.35.0, wanted v1.35.1)" in found.text
 
@@ -84,7 +86,7 @@ REFUSED = LeaseState(
 
 
 @pytest.mark.parametrize(
-    ("ledger", "remediate", "why"),
+    ("lease_state", "remediate", "why"),
     [
         (done(down("w-1"), action=Action.DELETE), "reboot-delete", "delete of w-1 at 2026-01-01 11:00:00 UTC (proven)"),
         (done(down("w-1"), State.SENT), "reboot-delete", "reboot of w-1 at 2026-01-01 11:00:00 UTC (sent)"),
@@ -95,9 +97,9 @@ REFUSED = LeaseState(
     ids=["deleted", "open", "reboot-only", "outdated", "refused"],
 )
 def test_message_gives_reason_and_describe_command_when_no_remediation_action_is_left(
-    ledger: LeaseState, remediate: str, why: str
+    lease_state: LeaseState, remediate: str, why: str
 ) -> None:
-    found = next_for(old("w-1") if why == "it is outdated" else down("w-1"), ledger, remediate=remediate)
+    found = next_for(old("w-1") if why == "it is outdated" else down("w-1"), lease_state, remediate=remediate)
     assert isinstance(found, Finding)
     assert found.rule == "R-ladder"
     assert why in found.text
@@ -149,18 +151,18 @@ def test_reboot_or_delete_that_had_no_visible_effect_is_not_repeated(action: Act
 def test_reboot_is_chosen_for_a_stuck_machine_that_answers_over_the_talos_api() -> None:
     target = down("w-1")
     answers = Round(NOON, {target.uid: Answer("10.0.0.7", "node-w-1", "v1.12.4", 42, timedelta(days=1), "running")}, {})
-    memory = RunState(started_at=NOON - HOUR)
-    found = rung(target, Poll(snapshot(target), memory, parameters()), LeaseState(), answers)
+    run_state = RunState(started_at=NOON - HOUR)
+    found = rung(target, Poll(snapshot(target), run_state, parameters()), LeaseState(), answers)
     assert found == Rung(Action.REBOOT, "", 42)
 
 
 def test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation() -> None:
     target = down("w-1")
-    memory = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
+    run_state = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
-    def since(ledger: LeaseState = NO_ACTS, seen: Machine = target, **changes: Mapping[str, datetime]) -> datetime:
-        found = Poll(snapshot(seen), replace(memory, **changes), parameters())  # type: ignore[arg-type]
-        return stuck_since(seen, found, ledger)
+    def since(lease_state: LeaseState = NO_ACTS, seen: Machine = target, **changes: Mapping[str, datetime]) -> datetime:
+        found = Poll(snapshot(seen), replace(run_state, **changes), parameters())  # type: ignore[arg-type]
+        return stuck_since(seen, found, lease_state)
 
     assert since() == NOON - 3 * HOUR
     assert since(down_since={target.uid: NOON - 2 * HOUR}) == NOON - 2 * HOUR
@@ -174,13 +176,13 @@ def test_reboot_or_delete_with_unconfirmed_result_blocks_further_remediation() -
     result determines what is safe.
     """
     target = down("w-1")
-    memory = down_for_hours(target)
+    run_state = down_for_hours(target)
     told = parameters(maxRemediations="9")
     none = Round(NOON, {}, {})
-    free = advise(Poll(snapshot(target), memory, told), LeaseState(), target.scope, none)
+    free = advise(Poll(snapshot(target), run_state, told), LeaseState(), target.scope, none)
     assert free.findings
     assert all(finding.rule.startswith("R-") for finding in free.findings)
-    pending = advise(Poll(snapshot(target), memory, told), done(down("w-9"), State.SENT), target.scope, none)
+    pending = advise(Poll(snapshot(target), run_state, told), done(down("w-9"), State.SENT), target.scope, none)
     assert [finding.rule for finding in pending.findings] == ["act"]
     assert pending.order is None
 
@@ -192,13 +194,13 @@ def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_if_the_
     target = down("w-1")
     since = NOON - 3 * HOUR
     stuck = replace(down_for_hours(target), silent_since={target.uid: since})
-    ledger = done(down("w-9") if rule == "R-budget" else target, State.UNPROVEN)
+    lease_state = done(down("w-9") if rule == "R-budget" else target, State.UNPROVEN)
     told = parameters(maxRemediations=budget)
     for before, last, ends in ((False, 1, True), (True, 1, False), (True, 30, True)):
         moved = {target.scope: Progress(NOON - timedelta(minutes=last), "w-2 Ready")}
-        memory = replace(stuck, down_before=frozenset({target.uid} if before else ()), progress=moved)
+        run_state = replace(stuck, down_before=frozenset({target.uid} if before else ()), progress=moved)
         silent = Round(NOON, {target.uid: SILENT}, {})
-        found = advise(Poll(snapshot(target), memory, told), ledger, target.scope, silent)
+        found = advise(Poll(snapshot(target), run_state, told), lease_state, target.scope, silent)
         assert ([finding.rule for finding in found.findings], found.exhausted) == ([rule], ends)
 
 
@@ -212,9 +214,9 @@ def test_run_keeps_waiting_for_a_slowly_booting_machine_although_max_remediation
     machine.
     """
     target = down("w-1")
-    memory = down_for_hours(target)
+    run_state = down_for_hours(target)
     own = Answer("10.0.0.1", "node-w-1", "v1.12.4", 0, up_for * HOUR, stage)
-    poll = Poll(snapshot(target), memory, parameters(maxRemediations="1"))
+    poll = Poll(snapshot(target), run_state, parameters(maxRemediations="1"))
     found = advise(poll, done(down("w-9")), target.scope, Round(NOON, {target.uid: own}, {}))
     assert found.exhausted is ends
     assert found.order is None

@@ -43,14 +43,16 @@ def answer(hostname: str) -> Answer:
 def test_machine_that_was_not_queried_is_not_remediated(case: str) -> None:
     seen, told = UNSEEN[case]
     wanted = parameters(maxRemediations="3", nodeName="management-1")
-    memory = RunState(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
+    run_state = RunState(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
     for second in range(-7000, 1, 100):
-        memory = note_answers(memory, rounds(after(second), told), (seen, *OTHERS), after(second))
+        run_state = note_answers(run_state, rounds(after(second), told), (seen, *OTHERS), after(second))
     poll = snapshot(seen, *OTHERS)
-    found = rung(seen, Poll(poll, memory, wanted), LeaseState(), rounds(NOON, told))
+    found = rung(seen, Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told))
     assert not (isinstance(found, Rung) and found.action is Action.DELETE)
     for action in Action:
-        against = objections(Case(seen, Rung(action, ""), Poll(poll, memory, wanted), LeaseState(), rounds(NOON, told)))
+        against = objections(
+            Case(seen, Rung(action, ""), Poll(poll, run_state, wanted), LeaseState(), rounds(NOON, told))
+        )
         assert list(against), action
 
 
@@ -75,20 +77,20 @@ SPANS = {"reached-in-between": answer("node-w-1"), "not-asked-in-between": Unans
 def test_machines_unreachable_timer_restarts_after_a_poll_that_does_not_find_it_unreachable(
     between: Answer | Unanswered | None,
 ) -> None:
-    memory = RunState(started_at=after(-7200))
+    run_state = RunState(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
-        memory = note_answers(memory, rounds(after(second), told), (STUCK, *OTHERS), after(second))
-    assert memory.silent_since.get(STUCK.uid) == after(-30)
+        run_state = note_answers(run_state, rounds(after(second), told), (STUCK, *OTHERS), after(second))
+    assert run_state.silent_since.get(STUCK.uid) == after(-30)
 
 
 def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
     """Check that the unreachable timer restarts when two failed queries are 40 minutes apart, since they prove nothing
     about the time in between.
     """
-    memory = RunState(started_at=after(-7200))
+    run_state = RunState(started_at=after(-7200))
     for second in (-2400, 0):
-        memory = note_answers(memory, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
-    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), memory, parameters()), LeaseState(), rounds(NOON, SILENT))
+        run_state = note_answers(run_state, rounds(after(second), SILENT), (STUCK, *OTHERS), after(second))
+    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT))
     assert not (isinstance(found, Rung) and found.action is Action.DELETE), found
 
 
@@ -97,8 +99,8 @@ def test_silent_machine_counts_as_unreachable_only_if_most_other_machines_answer
     others = [replace(OTHERS[0], uid=f"other-{number}") for number in range(5)]
     heard = rounds(NOON, SILENT).machines[OTHERS[0].uid]
     answers = {one.uid: heard if number < answering else SILENT for number, one in enumerate(others)}
-    memory = note_answers(RunState(started_at=NOON), Round(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON)
-    assert (STUCK.uid in memory.silent_since) is counts
+    run_state = note_answers(RunState(started_at=NOON), Round(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON)
+    assert (STUCK.uid in run_state.silent_since) is counts
 
 
 def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> None:
@@ -107,11 +109,11 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
     Only the path to its Talos API is broken, and it may still serve its storage.
     """
     alive = replace(STUCK, kubelet_silent=False)
-    memory = RunState(started_at=after(-7200))
+    run_state = RunState(started_at=after(-7200))
     for second in range(-3600, 1, 30):
-        memory = note_answers(memory, rounds(after(second), SILENT), (alive, *OTHERS), after(second))
-    assert not memory.silent_since
-    poll = Poll(snapshot(alive, *OTHERS), memory, parameters())
+        run_state = note_answers(run_state, rounds(after(second), SILENT), (alive, *OTHERS), after(second))
+    assert not run_state.silent_since
+    poll = Poll(snapshot(alive, *OTHERS), run_state, parameters())
     found = rung(alive, poll, LeaseState(), rounds(NOON, SILENT))
     assert isinstance(found, Rung)
     assert found.action is Action.REBOOT
@@ -127,12 +129,12 @@ def test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_
 
     The pod's own network was down, and that machine may just be one query behind the others.
     """
-    memory = RunState(started_at=after(-7200))
+    run_state = RunState(started_at=after(-7200))
     for second in range(-3600, 0, 30):
         nobody = Round(after(second), {one.uid: SILENT for one in (STUCK, *others)}, {})
-        memory = note_answers(memory, nobody, (STUCK,), after(second))
-    memory = note_answers(memory, rounds(NOON, SILENT), (STUCK,), NOON)
-    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), memory, parameters()), LeaseState(), rounds(NOON, SILENT))
+        run_state = note_answers(run_state, nobody, (STUCK,), after(second))
+    run_state = note_answers(run_state, rounds(NOON, SILENT), (STUCK,), NOON)
+    found = rung(STUCK, Poll(snapshot(STUCK, *OTHERS), run_state, parameters()), LeaseState(), rounds(NOON, SILENT))
     assert isinstance(found, Rung)
     assert found.action is Action.REBOOT
 
@@ -145,10 +147,10 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
 
     A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart.
     """
-    memory = RunState(
+    run_state = RunState(
         started_at=after(-7200), silent_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
     )
-    poll = Poll(snapshot(STUCK, *OTHERS), memory, parameters(stuckAfter="30m", scope="workers"))
+    poll = Poll(snapshot(STUCK, *OTHERS), run_state, parameters(stuckAfter="30m", scope="workers"))
     against = objections(Case(STUCK, Rung(Action.DELETE, "rebooted in vain"), poll, LeaseState(), rounds(NOON, SILENT)))
     assert ("R-silence" in {finding.rule for finding in against}) is forbidden
 

@@ -21,7 +21,7 @@ EARLIER = ago(600)
 
 
 def held(minutes: float | None, *waits: Wait) -> Poll:
-    return make_poll(memory={"held_since": None if minutes is None else ago(60 * minutes), "waits": waits})
+    return make_poll(run_state={"held_since": None if minutes is None else ago(60 * minutes), "waits": waits})
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def stabilizing(seconds: float) -> Wait:
 def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_polls(
     waits: list[Wait], moving: bool, started: datetime | None, continued: datetime | None
 ) -> None:
-    found = [stable_at(make_poll(memory={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
+    found = [stable_at(make_poll(run_state={"stable_at": at}), waits, moving=moving) for at in (None, EARLIER)]
     assert found == [started, continued]
 
 
@@ -81,7 +81,7 @@ def test_estimated_end_of_the_wait_for_stable_health_checks_is_reused_by_later_p
 def test_timer_for_paging_an_operator_starts_when_a_health_check_restarts_its_stable_for_period(
     wait: Wait, due: datetime | None, since: datetime | None
 ) -> None:
-    assert held_since(make_poll(memory={"stable_at": due}), [wait], moving=False) == since
+    assert held_since(make_poll(run_state={"stable_at": due}), [wait], moving=False) == since
 
 
 def test_soak_is_reported_as_restarted_only_if_the_machine_replacement_is_taking_too_long() -> None:
@@ -95,7 +95,7 @@ def test_approval_resets_the_wait_time_after_which_operators_are_alerted(
     rule: str, approved: str, since: datetime | None
 ) -> None:
     workflow = WorkflowState(approved=frozenset(approved.split()))
-    poll = make_poll(memory={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
+    poll = make_poll(run_state={"held_since": EARLIER, "waits": (Wait(rule, "", key="a b"),), "workflow": workflow})
     assert held_since(poll, [STABILIZING], moving=False) == since
 
 
@@ -133,4 +133,4 @@ def test_operator_is_reminded_of_a_blocked_rollout_after_55_minutes_and_then_dai
 
 
 def test_time_spent_waiting_for_hooks_counts_toward_the_needs_attention_alert() -> None:
-    assert held_since(make_poll(memory=in_round("w-1")), [], moving=True) == NOON
+    assert held_since(make_poll(run_state=in_round("w-1")), [], moving=True) == NOON

@@ -32,11 +32,11 @@ JOINING = failed("w-4", 10, created_at=ago(100))
 
 
 def reached(rank: Rank) -> dict[str, Any]:
-    return {"memory": {"milestones": {"uid-w-4": Milestone("w-4", WORKERS, rank, NOON)}}}
+    return {"run_state": {"milestones": {"uid-w-4": Milestone("w-4", WORKERS, rank, NOON)}}}
 
 
 def advanced(poll: Poll) -> Poll:
-    return advance(poll.memory, poll.snapshot, poll.parameters)
+    return advance(poll.run_state, poll.snapshot, poll.parameters)
 
 
 @pytest.mark.parametrize(
@@ -87,8 +87,8 @@ def test_run_remembers_the_peak_machine_count_of_a_control_plane_of_an_unsupport
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)
     seen = replace(poll.snapshot, unsupported_control_plane=unsupported)
-    memory = RunState(started_at=poll.now, control_plane_size=before)
-    assert advance(memory, seen, poll.parameters).memory.control_plane_size == size
+    run_state = RunState(started_at=poll.now, control_plane_size=before)
+    assert advance(run_state, seen, poll.parameters).run_state.control_plane_size == size
 
 
 def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:
@@ -97,4 +97,4 @@ def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:
 
 def test_run_state_records_replacement_machines_that_have_never_been_ready() -> None:
     poll = make_poll(starting("w-1"), W_2, W_3, records=[vacant(successor="w-1")])
-    assert advanced(poll).memory.never_ready == {"w-1": poll.now}
+    assert advanced(poll).run_state.never_ready == {"w-1": poll.now}

@@ -51,8 +51,8 @@ def test_replicas_and_machines_are_counted_separately_for_the_control_plane_and_
 
 def test_machine_keeps_its_last_known_availability_for_a_short_time_after_its_status_goes_stale() -> None:
     before, now = snapshot(), snapshot(stale("w-1"), machine("w-2"), machine("w-3"), at=after(9))
-    memory = advance(RunState(started_at=NOON), before, parameters()).memory
-    workers = budgets(advance(memory, now, parameters()))[1]
+    run_state = advance(RunState(started_at=NOON), before, parameters()).run_state
+    workers = budgets(advance(run_state, now, parameters()))[1]
     assert (names(workers.available), workers.not_ready, workers.living) == ("w-1, w-2, w-3", (), 3)
 
 
@@ -78,11 +78,11 @@ def test_machine_list_names_the_first_eight_and_counts_the_rest(count: int, told
 def test_remediating_a_control_plane_machine_restarts_only_the_control_plane_timeout() -> None:
     told = parameters(controlPlaneTimeout="15m")
     first, later = (snapshot(down("cp-1"), old("cp-2"), old("cp-3"), at=after(second)) for second in (0, 1000))
-    memory = advance(RunState(started_at=NOON), first, told).memory
-    rebooted = acted(memory, CP, after(950), "our reboot of cp-1")
-    assert decide(advance(memory, later, told), CP).exit is Exit.TIMED_OUT
+    run_state = advance(RunState(started_at=NOON), first, told).run_state
+    rebooted = acted(run_state, CP, after(950), "our reboot of cp-1")
+    assert decide(advance(run_state, later, told), CP).exit is Exit.TIMED_OUT
     assert decide(advance(rebooted, later, told), CP).exit is None
-    assert rebooted.progress[WORKERS] == memory.progress[WORKERS]
+    assert rebooted.progress[WORKERS] == run_state.progress[WORKERS]
 
 
 def test_machines_are_counted_only_once_per_poll_for_each_unavailability_budget(

@@ -140,7 +140,7 @@ def test_failed_run_still_blocks_new_runs_after_scaling_but_not_after_a_template
     failed = advance(RunState(started_at=NOON), make_poll(0, 2, A, B), parameters())
     ended = LastRun("earlier", "earlier", {each.uid: 1 for each in failed.pools}, int(Exit.TIMED_OUT), "stuck", NOON)
     poll = advance(RunState(started_at=NOON), make_poll(60, 1, machine_of_it, generation=2), parameters())
-    assert any(last_run(poll, LeaseState(outcome=ended, progress=failed.memory))) is refused
+    assert any(last_run(poll, LeaseState(outcome=ended, progress=failed.run_state))) is refused
 
 
 # pauses

@@ -26,10 +26,10 @@ from tests.support.core.builders import (
 
 
 def taught(looks: Iterable[Snapshot], **known: object) -> RunState:
-    memory = replace(RunState(started_at=NOON), **known)  # type: ignore[arg-type]
+    run_state = replace(RunState(started_at=NOON), **known)  # type: ignore[arg-type]
     for poll in looks:
-        memory = advance(memory, poll, parameters()).memory
-    return memory
+        run_state = advance(run_state, poll, parameters()).run_state
+    return run_state
 
 
 def at(second: float, *machines: Machine, **facts: object) -> Snapshot:
@@ -110,16 +110,16 @@ def test_count_of_uninterrupted_polls_restarts_after_a_long_gap_an_api_outage_or
 
 def test_run_state_keeps_the_cluster_uid_and_the_pools_that_the_first_poll_saw() -> None:
     other = at(10, cluster=replace(CLUSTER, uid="another"))
-    memory = taught([at(0), other])
-    assert memory.cluster_uid == "uid-homelab"
-    assert {pin.name for pin in memory.pinned.values()} == {"homelab-cp", "homelab-workers"}
+    run_state = taught([at(0), other])
+    assert run_state.cluster_uid == "uid-homelab"
+    assert {pin.name for pin in run_state.pinned.values()} == {"homelab-cp", "homelab-workers"}
 
 
 def test_run_that_starts_during_an_api_outage_records_the_down_machines_after_the_outage() -> None:
     """A run may begin during an outage, when no machine's state is known."""
     dark = snapshot(*(stale(name) for name in ("cp-1", "cp-2", "cp-3", "w-1", "w-2", "w-3")))
-    memory = advance(RunState(started_at=NOON), dark, parameters()).memory
-    assert memory.down_before == frozenset()
+    run_state = advance(RunState(started_at=NOON), dark, parameters()).run_state
+    assert run_state.down_before == frozenset()
     ill = down("w-1")
-    memory = advance(memory, snapshot(ill, machine("w-2"), machine("w-3"), at=after(30)), parameters()).memory
-    assert memory.down_before == {ill.uid}
+    run_state = advance(run_state, snapshot(ill, machine("w-2"), machine("w-3"), at=after(30)), parameters()).run_state
+    assert run_state.down_before == {ill.uid}

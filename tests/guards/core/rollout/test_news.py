@@ -44,22 +44,22 @@ def test_pause_is_notified_at_once() -> None:
 @pytest.mark.parametrize(("minutes", "events"), [(29, [Event.STARTED]), (30, [Event.STARTED, Event.WAITING])])
 def test_stalled_rollout_is_notified_after_the_stuck_after_duration(minutes: int, events: list[Event]) -> None:
     first = at(NOON, deleting("w-1"))
-    later = at(NOON + timedelta(minutes=minutes), deleting("w-1"), memory=first.memory)
+    later = at(NOON + timedelta(minutes=minutes), deleting("w-1"), run_state=first.run_state)
     assert [each.event for each in told(later)] == events
 
 
 def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> None:
     first = at(NOON, deleting("w-1"))
-    message = told(at(after(1900), deleting("w-1"), memory=first.memory))[-1]
+    message = told(at(after(1900), deleting("w-1"), run_state=first.run_state))[-1]
     assert says(message.text, "30m", "MachineDeployment homelab-workers", "1 deleting")
     assert message.commands == ("kubectl -n default get machines.cluster.x-k8s.io",)
 
 
 def test_second_stall_after_some_progress_is_not_treated_as_a_duplicate_of_the_first_notification() -> None:
-    memory = at(NOON, deleting("w-1")).memory
-    one = told(at(after(1900), deleting("w-1"), memory=memory))[-1]
-    memory = at(after(2000), old("w-2"), memory=memory).memory  # w-1 is gone
-    two = told(at(after(4000), old("w-2"), memory=memory))[-1]
+    run_state = at(NOON, deleting("w-1")).run_state
+    one = told(at(after(1900), deleting("w-1"), run_state=run_state))[-1]
+    run_state = at(after(2000), old("w-2"), run_state=run_state).run_state  # w-1 is gone
+    two = told(at(after(4000), old("w-2"), run_state=run_state))[-1]
     assert one.event is two.event is Event.WAITING
     assert one.id != two.id
 

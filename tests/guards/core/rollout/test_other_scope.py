@@ -36,8 +36,8 @@ def test_control_plane_run_finishes_its_rollout_before_failing_because_too_many_
     seen = snapshot(*ROLLING_CP, *TWO_WORKERS)
     step = Step(parameters(scope="control-plane"), CP).see(seen)
     assert step.last.exit is None
-    assert step.memory is not None
-    (message,) = waiting(Poll(seen, step.memory, step.parameters), step.last, CP)
+    assert step.run_state is not None
+    (message,) = waiting(Poll(seen, step.run_state, step.parameters), step.last, CP)
     assert message.urgent is True
     assert "[G2]" in message.text
     assert message.commands

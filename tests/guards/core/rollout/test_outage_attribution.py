@@ -47,7 +47,7 @@ def on_the_way(rank: Rank) -> RunState:
 
 
 @pytest.mark.parametrize(
-    ("seen", "memory", "explained"),
+    ("seen", "run_state", "explained"),
     [
         (stale("w-1"), WELL, True),
         (stale("w-1"), replace(WELL, outage_since=None), False),
@@ -61,9 +61,9 @@ def on_the_way(rank: Rank) -> RunState:
     ids=["stale", "no outage", "was ill", "seen to be ill", "deleting", "updating", "no node", "older conditions"],
 )
 def test_machine_last_seen_healthy_does_not_count_as_down_while_an_api_outage_hides_its_status(
-    seen: Machine, memory: RunState, explained: bool
+    seen: Machine, run_state: RunState, explained: bool
 ) -> None:
-    assert explained_by_outage(seen, memory) is explained
+    assert explained_by_outage(seen, run_state) is explained
 
 
 @pytest.mark.parametrize(
@@ -74,13 +74,13 @@ def test_machine_last_seen_healthy_does_not_count_as_down_while_an_api_outage_hi
 def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_its_status_is_updated(
     starting: str, reported: float | None, explained: bool
 ) -> None:
-    memory = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
+    run_state = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
     one = down("w-1", ready_since=None if reported is None else after(reported))
-    assert explained_by_outage(one, memory) is explained
+    assert explained_by_outage(one, run_state) is explained
 
 
 @pytest.mark.parametrize(
-    ("created", "memory", "explained"),
+    ("created", "run_state", "explained"),
     [
         (after(-60), DARK, True),
         (after(-59), DARK, False),
@@ -91,13 +91,13 @@ def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_i
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
 def test_machine_does_not_count_as_down_during_an_api_outage_if_it_was_available_before(
-    created: datetime, memory: RunState, explained: bool
+    created: datetime, run_state: RunState, explained: bool
 ) -> None:
-    assert explained_by_outage(stale("w-1", created_at=created), memory) is explained
+    assert explained_by_outage(stale("w-1", created_at=created), run_state) is explained
 
 
 @pytest.mark.parametrize(
-    ("seen", "memory", "explained"),
+    ("seen", "run_state", "explained"),
     [
         (stale("w-1"), on_the_way(Rank.HAS_A_NODE), True),
         (stale("w-1", created_at=after(-60)), on_the_way(Rank.HAS_A_NODE), True),
@@ -111,12 +111,12 @@ def test_machine_does_not_count_as_down_during_an_api_outage_if_it_was_available
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
 )
 def test_starting_machine_with_stale_status_is_exempt_from_the_budget_just_after_an_api_outage(
-    seen: Machine, memory: RunState, explained: bool
+    seen: Machine, run_state: RunState, explained: bool
 ) -> None:
     """Cluster API may already be replacing the next machine because this one is Ready, although its conditions do not
     show that yet.
     """
-    assert explained_by_outage(seen, memory) is explained
+    assert explained_by_outage(seen, run_state) is explained
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_api_outage_exempts_a_machine_from_the_budget_even_if_it_lacks_a_require
 
 
 @pytest.mark.parametrize(
-    ("seen", "memory", "is_down"),
+    ("seen", "run_state", "is_down"),
     [
         (machine("w-1"), WELL, False),
         (down("w-1"), WELL, True),
@@ -155,9 +155,9 @@ def test_api_outage_exempts_a_machine_from_the_budget_even_if_it_lacks_a_require
     ids=["well", "ill", "just out of sight", "out of sight with all others", "out of sight alone"],
 )
 def test_machine_whose_status_is_stale_for_a_minute_counts_as_down_if_the_cluster_is_reachable(
-    seen: Machine, memory: RunState, is_down: bool
+    seen: Machine, run_state: RunState, is_down: bool
 ) -> None:
-    assert counts_as_down(seen, Poll(snapshot(seen), memory, parameters())) is is_down
+    assert counts_as_down(seen, Poll(snapshot(seen), run_state, parameters())) is is_down
 
 
 @pytest.mark.parametrize(

@@ -28,10 +28,10 @@ from tests.support.messages import says
 
 def said(*looks: Snapshot, **told: object) -> list[str]:
     """Return the informational findings that a run reports at the last of these snapshots."""
-    wanted, memory = parameters(**told), RunState(started_at=looks[0].taken_at)
+    wanted, run_state = parameters(**told), RunState(started_at=looks[0].taken_at)
     for each in looks:
-        memory = advance(memory, each, wanted).memory
-    return [str(finding) for finding in remarks(Poll(looks[-1], memory, wanted))]
+        run_state = advance(run_state, each, wanted).run_state
+    return [str(finding) for finding in remarks(Poll(looks[-1], run_state, wanted))]
 
 
 def test_healthy_cluster_or_normal_rollout_produces_no_informational_findings() -> None:

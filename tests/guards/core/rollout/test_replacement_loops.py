@@ -38,13 +38,13 @@ def times_out_at(polls: Iterable[Snapshot], *, restarts: bool = False, step: Ste
             assert step.last.exit is Exit.TIMED_OUT, step.last.sentence
             return second
         if restarts:
-            assert step.memory is not None
+            assert step.run_state is not None
             stored = {
                 key: value
-                for key, value in annotations(LeaseState(progress=lasting_part(step.memory))).items()
+                for key, value in annotations(LeaseState(progress=lasting_part(step.run_state))).items()
                 if value
             }
-            step.memory = lease_state_of({"kind": "Lease", "metadata": {"annotations": stored}}).progress
+            step.run_state = lease_state_of({"kind": "Lease", "metadata": {"annotations": stored}}).progress
             step.restart(second + 10)
     return None
 
@@ -72,9 +72,9 @@ def test_count_of_failed_machine_replacements_is_reset_by_progress_such_as_a_rea
     event: str | None,
 ) -> None:
     step = Step(scope=WORKERS).see(*loop(LIVES["no node"], 5))
-    assert step.memory is not None
+    assert step.run_state is not None
     if event == "remediation":
-        step.memory = acted(step.memory, WORKERS, after(2900), "deleted")
+        step.run_state = acted(step.run_state, WORKERS, after(2900), "deleted")
     spec = {"commit": {"generation": 2}, "new MachineSet": {"sets": (MachineSet("next", "next", 1, 1, False),)}}
     pools = (pool(CP), pool(WORKERS, **spec.get(event or "", {})))
     later = [starting("w-9"), machine("w-9") if event == "Ready" else starting("w-9", node="n")]

@@ -20,9 +20,9 @@ from tests.support.core.builders import (
 )
 
 
-def make_poll(memory: RunState, *machines: Machine, replicas: int = 3) -> RunState:
+def make_poll(run_state: RunState, *machines: Machine, replicas: int = 3) -> RunState:
     seen = snapshot(*machines, at=after(60), pools=(pool(CP), pool(WORKERS, replicas=replicas)))
-    return advance(memory, seen, parameters()).memory
+    return advance(run_state, seen, parameters()).run_state
 
 
 def new(name: str, second: int = 10) -> Machine:

@@ -39,10 +39,10 @@ def test_required_conditions_parameter_with_an_invalid_scope_prefix_raises_bad_i
 
 def test_budget_violation_message_names_the_unmet_required_condition() -> None:
     machines = machine("w-1", unmet=UNMET), machine("w-2", unmet=UNMET), machine("w-3")
-    memory = RunState(started_at=NOON)
+    run_state = RunState(started_at=NOON)
     for seconds in (0, 15, 30):
-        poll = advance(memory, snapshot(*machines, at=after(seconds)), parameters())
-        memory = poll.memory
+        poll = advance(run_state, snapshot(*machines, at=after(seconds)), parameters())
+        run_state = poll.run_state
     verdict = decide(poll, WORKERS)
     assert verdict.exit is Exit.REFUSED
     assert all(part in verdict.sentence for part in ("[G5]", "w-1, w-2", UNMET[0]))

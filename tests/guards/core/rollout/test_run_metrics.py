@@ -25,14 +25,14 @@ def test_estimate_of_the_time_per_replacement_ignores_implausibly_short_or_long_
     assert found.starting == (timedelta(seconds=starts_in) or None)
 
 
-def three(second: int, memory: RunState) -> Poll:
+def three(second: int, run_state: RunState) -> Poll:
     """Return a poll of three workers, of which the second was created exactly when the run started.
 
     The API server's clock is one minute ahead.
     """
     workers = (machine(f"w-{at}", created_at=after(at), ready_since=after(at + 10)) for at in (59, 60, 360))
     seen = replace(snapshot(*workers, at=after(second)), server_ahead=timedelta(minutes=1))
-    return advance(memory, seen, parameters())
+    return advance(run_state, seen, parameters())
 
 
 def test_stored_replacement_durations_come_only_from_machines_created_during_the_run() -> None:
@@ -41,7 +41,9 @@ def test_stored_replacement_durations_come_only_from_machines_created_during_the
 
 
 def test_run_counts_the_replaced_machines_and_the_most_machines_that_were_down_at_once() -> None:
-    first = advance(RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()).memory
+    first = advance(
+        RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()
+    ).run_state
     assert (first.replaced, first.most_down) == (0, 2)
-    later = three(400, first).memory
+    later = three(400, first).run_state
     assert (later.replaced, later.most_down) == (2, 2)

@@ -31,7 +31,7 @@ def test_machines_not_yet_created_during_a_scale_up_are_counted_as_scaling_and_n
     pin = Pin(workers.kind, workers.name, WORKERS, 1, 5, workers.strategy, idle=True, unfilled=2)
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY if m.node else Rank.CREATED, NOON) for m in machines}
     counts = budgets(
-        make_poll(*machines, pools=(workers,), memory={"pinned": {workers.uid: pin}, "milestones": milestones})
+        make_poll(*machines, pools=(workers,), run_state={"pinned": {workers.uid: pin}, "milestones": milestones})
     )[-1]
     assert ([each.name for each in counts.scaling], counts.uncreated) == (scaling, uncreated)
 
@@ -44,7 +44,7 @@ def test_missing_machines_of_a_pool_being_deleted_are_attributed_to_scaling_not_
     machines: list[Machine], deleted: bool, uncreated: int
 ) -> None:
     milestones = {m.uid: Milestone(m.name, WORKERS, Rank.READY, NOON) for m in machines}
-    poll = make_poll(*machines, pools=(pool(WORKERS, deleting=deleted),), memory={"milestones": milestones})
+    poll = make_poll(*machines, pools=(pool(WORKERS, deleting=deleted),), run_state={"milestones": milestones})
     assert budgets(poll)[-1].uncreated == uncreated
 
 

@@ -34,7 +34,7 @@ SETTLING = machine("w-1", ready_since=NOON, available=Ready.FALSE)
 def at(minutes: int, *machines: Machine, **asked: str) -> Poll:
     """Return a poll of a run that began `minutes` ago and has seen no progress since. stuckAfter is 30 minutes."""
     first = advance(RunState(started_at=NOON), snapshot(*machines, pools=POOLS), parameters(**asked))
-    return advance(first.memory, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
+    return advance(first.run_state, snapshot(*machines, pools=POOLS, at=after(60 * minutes)), first.parameters)
 
 
 def pages(poll: Poll, scope: Scope = WORKERS) -> bool:
@@ -70,7 +70,7 @@ def test_flapping_machine_does_not_postpone_the_stall_alert_indefinitely() -> No
 @pytest.mark.parametrize(("moved", "paged"), [(40, False), (10, True)])
 def test_workers_are_not_stalled_while_the_control_plane_makes_progress(moved: int, paged: bool) -> None:
     poll = at(45, old("w-1"), old("w-2"), scope="workers")
-    assert pages(replace(poll, memory=acted(poll.memory, CP, after(60 * moved), "cp-1 Ready"))) is paged
+    assert pages(replace(poll, run_state=acted(poll.run_state, CP, after(60 * moved), "cp-1 Ready"))) is paged
 
 
 @pytest.mark.parametrize(

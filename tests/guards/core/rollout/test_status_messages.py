@@ -51,7 +51,7 @@ def test_paused_pool_does_not_count_as_being_rolled_out() -> None:
 def found(seen: Snapshot, **told: object) -> list[str]:
     """Return the findings that end a run which began with a healthy cluster and now sees this snapshot."""
     wanted = parameters(**told)
-    began = advance(RunState(started_at=NOON), snapshot(), wanted).memory
+    began = advance(RunState(started_at=NOON), snapshot(), wanted).run_state
     return [str(each) for each in changed(advance(began, replace(seen, taken_at=after(9)), wanted))]
 
 
@@ -89,7 +89,7 @@ def test_spec_change_during_a_run_makes_the_run_repeat_its_preflight_checks() ->
 def test_failure_message_suggests_pause_commands_only_if_the_rollout_is_unsafe_to_continue() -> None:
     rolling = snapshot(old("w-1"), machine("w-2"), machine("w-3"))
     wanted = parameters()
-    began = advance(RunState(started_at=NOON), rolling, wanted).memory
+    began = advance(RunState(started_at=NOON), rolling, wanted).run_state
 
     def last_word(seen: Snapshot) -> Verdict:
         poll = Poll(seen, began, wanted)
@@ -115,7 +115,7 @@ def test_lifecycle_stages_of_a_machine_are_numbered_in_order_from_creation_to_de
 
 
 def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_the_workers() -> None:
-    memory = RunState(started_at=NOON)
+    run_state = RunState(started_at=NOON)
     for second, seen in enumerate(
         (
             (machine("w-1"), down("w-2"), old("cp-1")),
@@ -123,11 +123,11 @@ def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_t
             (machine("w-1"), machine("w-2"), starting("cp-4")),
         )
     ):
-        poll = Poll(replace(snapshot(), machines=seen, taken_at=after(second)), memory, parameters())
-        memory = note_milestones(poll)
-        memory = replace(memory, looked_at=after(second))
-    assert memory.milestones["uid-w-1"] == Milestone("w-1", WORKERS, Rank.READY, NOON)
-    assert [(each.at, each.what) for each in (memory.progress[CP], memory.progress[WORKERS])] == [
+        poll = Poll(replace(snapshot(), machines=seen, taken_at=after(second)), run_state, parameters())
+        run_state = note_milestones(poll)
+        run_state = replace(run_state, looked_at=after(second))
+    assert run_state.milestones["uid-w-1"] == Milestone("w-1", WORKERS, Rank.READY, NOON)
+    assert [(each.at, each.what) for each in (run_state.progress[CP], run_state.progress[WORKERS])] == [
         (after(2), "cp-1 is gone, cp-4 created"),
         (after(1), "w-2 Ready"),
     ]

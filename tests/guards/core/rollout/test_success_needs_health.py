@@ -38,12 +38,12 @@ def polled(seen: Snapshot, **asked: str) -> Poll:
     return advance(RunState(started_at=NOON), seen, parameters(**asked))
 
 
-def outcome(seen: Snapshot, ledger: LeaseState = NO_RECORD, newer: str | None = None, **asked: str) -> str:
+def outcome(seen: Snapshot, lease_state: LeaseState = NO_RECORD, newer: str | None = None, **asked: str) -> str:
     """Return preflight's decision for this snapshot, or "waits" if preflight would poll again before it fails."""
     poll = polled(seen, **asked)
-    result = preflight(poll, ledger, newer, None)
+    result = preflight(poll, lease_state, newer, None)
     assert (result.exit is Exit.REFUSED) is (result.decision in (Decision.UNHEALTHY, Decision.REFUSED))
-    return "waits" if result.exit and refused_too_soon(poll, ledger) else str(result.decision)
+    return "waits" if result.exit and refused_too_soon(poll, lease_state) else str(result.decision)
 
 
 def last_run_saw(*pools: Pool) -> LeaseState:
@@ -101,8 +101,8 @@ def test_starting_machines_count_as_a_scale_up_only_if_there_is_evidence_that_th
     seen: Snapshot, before: tuple[int, int] | None, expected: str
 ) -> None:
     """`before` is the pool's generation and replicas in the previous run."""
-    ledger = last_run_saw(pool(WORKERS, generation=before[0], replicas=before[1])) if before else NO_RECORD
-    assert outcome(seen, ledger) == expected
+    lease_state = last_run_saw(pool(WORKERS, generation=before[0], replicas=before[1])) if before else NO_RECORD
+    assert outcome(seen, lease_state) == expected
 
 
 @pytest.mark.parametrize("available", [0, 2])

@@ -191,11 +191,11 @@ def test_outage_just_after_a_pod_restart_does_not_fail_a_run_whose_machines_were
 @pytest.mark.thorough
 def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_large_to_save() -> None:
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
-    assert step.memory is not None
+    assert step.run_state is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
-    ledger = LeaseState(progress=lasting_part(replace(step.memory, unavailable=many)))
-    kept = {key: value for key, value in annotations(ledger).items() if value is not None}
-    step.memory = lease_state_of({"kind": "Lease", "metadata": {"annotations": kept}}).progress
+    lease_state = LeaseState(progress=lasting_part(replace(step.run_state, unavailable=many)))
+    kept = {key: value for key, value in annotations(lease_state).items() if value is not None}
+    step.run_state = lease_state_of({"kind": "Lease", "metadata": {"annotations": kept}}).progress
     step.restart(40).see(make_poll(40, NAMES))
     assert step.last.exit is Exit.REFUSED
 

@@ -162,11 +162,11 @@ def test_lease_remembers_only_the_later_of_two_failed_runs() -> None:
 
 
 def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_other_runs() -> None:
-    ledger = LeaseState(
+    lease_state = LeaseState(
         (ACT, replace(ACT, state=State.REFUSED)), progress_run="uid-1", progress=RunState(NOON, replaced=2, most_down=1)
     )
-    assert figures(ledger, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
-    assert figures(ledger, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
+    assert figures(lease_state, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
+    assert figures(lease_state, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}
 
 
 def test_failure_of_an_earlier_run_stays_recorded_when_the_current_run_is_retried() -> None:

@@ -164,7 +164,7 @@ def test_lease_state_fits_size_limit_for_any_cluster_size(state: str, count: int
     told = parameters()
     before = many(count, machine, deployments)
     now = replace(many(count, STATES[state], deployments), taken_at=after(100))
-    memory = advance(advance(RunState(started_at=NOON), before, told).memory, now, told).memory
+    memory = advance(advance(RunState(started_at=NOON), before, told).run_state, now, told).run_state
     sentence = decide(Poll(now, memory, told), WORKERS).sentence[:500]
     generations = {each.uid: each.generation for each in now.pools}
     ledger = LeaseState(
@@ -253,7 +253,7 @@ def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annota
     own = pool(CP if scope == "control-plane" else WORKERS)
     seen = snapshot(*theirs, pools=(own,))
     told = parameters(scope=scope)
-    memory = advance(RunState(started_at=NOON), seen, told).memory
+    memory = advance(RunState(started_at=NOON), seen, told).run_state
     again = read(written(LeaseState(progress_run="r", progress_step=scope, progress=lasting_part(memory)))).progress
     assert again is not None
     assert not again.forgetful
@@ -261,8 +261,8 @@ def test_machines_that_the_run_does_not_roll_out_do_not_fill_up_the_lease_annota
 
 @pytest.mark.thorough
 def test_run_state_fits_in_lease_annotations_with_thousands_of_machine_changes_or_notifications() -> None:
-    before = advance(RunState(started_at=NOON), snapshot(), parameters()).memory
+    before = advance(RunState(started_at=NOON), snapshot(), parameters()).run_state
     many = snapshot(*(down(f"homelab-workers-{number:05}-abcde") for number in range(2000)), at=after(10))
     told = replace(before, told={f"{number:016}": True for number in range(3000)})
-    for memory in (advance(before, many, parameters()).memory, told):
+    for memory in (advance(before, many, parameters()).run_state, told):
         assert sum(map(len, written(LeaseState(progress=lasting_part(memory))).values())) <= LIMIT

@@ -193,7 +193,7 @@ def test_two_processes_of_one_run_detect_each_others_writes_to_the_lease(bench: 
     second.write(LeaseState(outcome=outcome(None)))
     with pytest.raises(Conflict, match=f"Lease {LEASE_NAME} was modified concurrently"):
         first.write(LeaseState())
-    assert first.ledger == second.ledger == LeaseState(outcome=outcome(None))
+    assert first.lease_state == second.lease_state == LeaseState(outcome=outcome(None))
     second.write(LeaseState(outcome=outcome(3)))
     assert not first.confirm(), "it says what this process did not know"
     assert first.confirm()

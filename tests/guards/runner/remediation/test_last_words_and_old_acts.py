@@ -141,14 +141,14 @@ def kept(act: RemediationRecord, seen: dict[float, bool], *, generation: int = 1
         for second, there in seen.items()
     ]
     session = LeaseSession(world, world, Journal(bench.said), bench.settings(), Scope.WORKERS)
-    memory = session.begin(looks[0])
+    run_state = session.begin(looks[0])
     for poll in looks:
-        seen_now = advance(memory, poll, bench.settings())
+        seen_now = advance(run_state, poll, bench.settings())
         session.renew_and_store(seen_now)
-        memory = seen_now.memory
+        run_state = seen_now.run_state
     rows = stored(world)
     in_lease = "uid-w-1" in rows.get("capi-rollout/budget", "") + rows.get("capi-rollout/intent", "")
-    in_ledger = bool(session.ledger(seen_now).acts)
+    in_ledger = bool(session.lease_state(seen_now).acts)
     assert in_lease or not in_ledger
     return in_ledger
 

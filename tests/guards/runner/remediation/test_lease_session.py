@@ -81,14 +81,14 @@ class Pod:
     def begin(self) -> RunState:
         return self.session.begin(self.poll())
 
-    def keep(self, memory: RunState, *machines: Any) -> RunState:
+    def keep(self, run_state: RunState, *machines: Any) -> RunState:
         poll = self.poll(*machines)
-        seen = advance(memory, poll, self.parameters)
+        seen = advance(run_state, poll, self.parameters)
         self.session.renew_and_store(seen)
-        return seen.memory
+        return seen.run_state
 
-    def knowing(self, memory: RunState, seen: Snapshot | None = None) -> Poll:
-        return Poll(seen or self.poll(), memory, self.parameters)
+    def knowing(self, run_state: RunState, seen: Snapshot | None = None) -> Poll:
+        return Poll(seen or self.poll(), run_state, self.parameters)
 
     @property
     def lines(self) -> list[str]:
@@ -101,12 +101,12 @@ def first_pod(minutes: float = 10, **known: Any) -> tuple[Pod, RunState]:
     `known` overrides fields of the stored LeaseState.
     """
     pod = Pod()
-    memory = pod.keep(pod.begin(), down("w-1"))
+    run_state = pod.keep(pod.begin(), down("w-1"))
     pod.world.advance(60 * minutes)
-    memory = pod.keep(memory, down("w-1"))
+    run_state = pod.keep(run_state, down("w-1"))
     if known:
-        pod.session.fence.write(replace(pod.session.fence.ledger, **known))
-    return pod, memory
+        pod.session.fence.write(replace(pod.session.fence.lease_state, **known))
+    return pod, run_state
 
 
 def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
@@ -124,20 +124,20 @@ def test_new_run_starts_with_empty_run_state() -> None:
 
 
 def test_next_pod_resumes_persisted_run_state() -> None:
-    pod, memory = first_pod()
-    assert Pod(pod.bench).begin() == lasting_part(memory)
+    pod, run_state = first_pod()
+    assert Pod(pod.bench).begin() == lasting_part(run_state)
 
 
 def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout() -> None:
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     pod.world.advance(60)
     taken = Pod(pod.bench, CONTROL_PLANE).begin()
-    assert taken.down_since == memory.down_since
+    assert taken.down_since == run_state.down_since
     assert (taken.progress[CONTROL_PLANE].what, taken.progress[CONTROL_PLANE].at) == (
         "waiting for control-plane began",
         pod.world.now(),
     )
-    assert taken.progress[WORKERS] == memory.progress[WORKERS]
+    assert taken.progress[WORKERS] == run_state.progress[WORKERS]
 
 
 @pytest.mark.parametrize(
@@ -151,7 +151,7 @@ def test_run_state_is_reset_when_a_run_that_had_already_ended_is_restarted_with_
     """Check that the run state is reset after `argo retry` of a step that had already ended."""
     pod, _ = first_pod()
     known = outcome(pod, exit, run)
-    pod.session.fence.write(replace(pod.session.fence.ledger, outcome=known))
+    pod.session.fence.write(replace(pod.session.fence.lease_state, outcome=known))
     assert (Pod(pod.bench).begin() != RunState(started_at=pod.world.now())) is goes_on
 
 
@@ -177,10 +177,10 @@ def test_later_pod_of_a_run_does_not_recreate_a_deleted_lease() -> None:
 
 def test_failed_lease_acquisition_is_explained_and_retried() -> None:
     pod = Pod(error=failing(Unreachable("connection reset"), 10, 0))
-    memory = pod.begin()
+    run_state = pod.begin()
     assert says(pod.session.why_not, "connection reset", "suspended")
     pod.world.advance(15)
-    pod.keep(memory)
+    pod.keep(run_state)
     assert pod.session.why_not is None
 
 
@@ -189,17 +189,17 @@ def test_failed_lease_acquisition_is_explained_and_retried() -> None:
 
 def test_lease_is_written_every_15_seconds_and_immediately_on_state_change() -> None:
     pod = Pod()
-    memory = pod.keep(pod.begin())
+    run_state = pod.keep(pod.begin())
     written = pod.writes
     for _ in range(14):
         pod.world.advance(1)
-        memory = pod.keep(memory)
+        run_state = pod.keep(run_state)
     assert pod.writes == written, "nothing new"
     pod.world.advance(1)
-    memory = pod.keep(memory)
+    run_state = pod.keep(run_state)
     assert pod.writes == written + 1, "renewed"
     pod.world.advance(1)
-    pod.keep(memory, down("w-1"), machine("w-2"), machine("w-3"))
+    pod.keep(run_state, down("w-1"), machine("w-2"), machine("w-3"))
     assert pod.writes == written + 2, "a machine is down"
 
 
@@ -207,10 +207,10 @@ def test_renewing_the_lease_makes_no_api_request_for_the_workflow_object() -> No
     """Check that renewing the Lease does not read the Workflow, which is needed only to tell whether a pod without the
     Lease is the run's first.
     """
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     pod.asked.clear()
     pod.world.advance(15)
-    pod.keep(memory)
+    pod.keep(run_state)
     assert WORKFLOW not in pod.asked
 
 
@@ -218,10 +218,10 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
     bench = Bench()
     held_by_another(bench.simulation)
     pod = Pod(bench)
-    memory = pod.begin()
+    run_state = pod.begin()
     for _ in range(5):
         pod.world.advance(20)
-        memory = pod.keep(memory)
+        run_state = pod.keep(run_state)
     (line,) = pod.lines
     assert says(line, "argo/other", "running", "suspended")
     assert "argo/other, which is running" in pod.session.why_not
@@ -230,8 +230,8 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
 
 def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_for_the_lease() -> None:
     pod = Pod()
-    memory = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
-    assert pod.session.store(pod.session.ledger(pod.knowing(memory)))
+    run_state = replace(pod.begin(), unavailable=frozenset(f"uid-{n:08}" for n in range(9_000)))
+    assert pod.session.store(pod.session.lease_state(pod.knowing(run_state)))
     assert "too large to persist" in pod.lines[0]
     later = Pod(pod.bench)
     assert later.begin().forgetful
@@ -252,7 +252,7 @@ def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_fo
     """Check that Lease renewals do not count towards the three polls over 30 s for which a machine must be absent
     before its remediation record is pruned.
     """
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     old = pod.world.now() - timedelta(days=2)
     act = RemediationRecord(Action.REBOOT, "w-9", "uid-w-9", old, "run-0", "p", 0, State.PROVEN)
     pod.session.fence.write(LeaseState(acts=(act,)))
@@ -260,12 +260,12 @@ def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_fo
     for _ in range(2):
         poll = pod.poll()
         for _ in range(3):
-            pod.session.renew_and_store(pod.knowing(memory, poll))
+            pod.session.renew_and_store(pod.knowing(run_state, poll))
         pod.world.advance(40)
-    assert pod.session.ledger(pod.knowing(memory, poll)).acts == (act,)
+    assert pod.session.lease_state(pod.knowing(run_state, poll)).acts == (act,)
     poll = pod.poll()
-    pod.session.renew_and_store(pod.knowing(memory, poll))
-    assert pod.session.ledger(pod.knowing(memory, poll)).acts == ()
+    pod.session.renew_and_store(pod.knowing(run_state, poll))
+    assert pod.session.lease_state(pod.knowing(run_state, poll)).acts == ()
 
 
 # the end of a step
@@ -273,9 +273,9 @@ def test_remediation_record_is_dropped_only_after_its_machine_has_been_absent_fo
 
 def finished(pod: Pod, exit: Exit, *pools: Any) -> tuple[str, int | None, str]:
     """Finish the step, and return the status message suffix with the stored exit code and message."""
-    memory, poll = pod.begin(), pod.poll()
+    run_state, poll = pod.begin(), pod.poll()
     poll = replace(poll, pools=pools or poll.pools)
-    added = pod.session.finish(pod.knowing(memory, poll), Result(exit, "as its step says"))
+    added = pod.session.finish(pod.knowing(run_state, poll), Result(exit, "as its step says"))
     kept = Pod(pod.bench).session.fence.peek()[0].outcome
     assert kept is not None
     return added, kept.exit, kept.sentence
@@ -303,39 +303,39 @@ def test_step_that_ends_the_run_writes_the_runs_result_to_the_lease(
 
 def test_step_tries_again_to_acquire_the_lease_before_it_exits_so_that_it_can_save_its_result() -> None:
     pod = Pod(error=failing(Unreachable("reset"), 10, 0))
-    memory = pod.begin()
+    run_state = pod.begin()
     pod.world.advance(11)
-    assert pod.session.finish(pod.knowing(memory), Result(Exit.REFUSED, "two machines are down")) == ""
+    assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "two machines are down")) == ""
     kept = Pod(pod.bench).session.fence.peek()[0].outcome
     assert kept is not None
     assert kept.exit == 3
 
 
 def test_step_retries_storing_its_result_in_the_lease_for_two_minutes_and_then_reports_the_failure() -> None:
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     began = pod.world.engine.seconds
     pod.error = failing(Unreachable("reset"), 600, began)
-    added = pod.session.finish(pod.knowing(memory), Result(Exit.REFUSED, "two machines are down"))
+    added = pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "two machines are down"))
     assert says(added, "Lease", "2m")
     assert pod.world.engine.seconds - began == 120
 
 
 def test_step_that_lost_the_lease_finishes_without_writing_its_result() -> None:
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     faults.edit_lease(pod.world, LEASE_NAME, holderIdentity=OTHER)
     pod.world.advance(20)
-    pod.keep(memory)
-    assert pod.session.finish(pod.knowing(memory), Result(Exit.REFUSED, "two machines are down")) == ""
+    pod.keep(run_state)
+    assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "two machines are down")) == ""
     assert pod.world.get(LEASE, "default", LEASE_NAME)["spec"]["holderIdentity"] == OTHER
 
 
 def test_storing_a_steps_result_keeps_remediation_records_written_by_another_process() -> None:
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     other = Pod(pod.bench)
     other.begin()
     act = RemediationRecord(Action.REBOOT, "w-1", "uid-w-1", pod.world.now(), UID, "p", 1, State.SENT)
     other.session.fence.write(LeaseState(acts=(act,)))
-    assert pod.session.finish(pod.knowing(memory), Result(Exit.REFUSED, "x")) == ""
+    assert pod.session.finish(pod.knowing(run_state), Result(Exit.REFUSED, "x")) == ""
     assert Pod(pod.bench).session.fence.peek()[0].acts == (act,)
 
 
@@ -395,13 +395,13 @@ def test_run_that_failed_only_because_replicas_changed_does_not_block_the_next_r
     acknowledgement, unless too many machines were down.
     """
     pod = Pod()
-    memory = pod.keep(pod.begin(), old("w-1"), old("w-2"), old("w-3"))
+    run_state = pod.keep(pod.begin(), old("w-1"), old("w-2"), old("w-3"))
     pod.world.advance(10)
     pools = (pool(), pool(WORKERS, replicas=4, generation=2))
     machines = [down(name) if name in ill else old(name) for name in ("w-1", "w-2", "w-3")]
-    poll = advance(memory, replace(pod.poll(*machines), pools=pools), pod.parameters)
+    poll = advance(run_state, replace(pod.poll(*machines), pools=pools), pod.parameters)
     pod.session.finish(poll, Result(Exit.REFUSED, "replicas changed"))
-    ended = pod.session.fence.ledger.outcome
+    ended = pod.session.fence.lease_state.outcome
     assert ended is not None
     assert ended.generations == followed
 
@@ -415,10 +415,10 @@ def test_later_pod_of_a_run_does_not_recreate_the_lease_if_it_was_deleted() -> N
 
 
 def test_lease_keeps_an_earlier_runs_failure_if_the_new_run_covers_different_pools() -> None:
-    pod, memory = first_pod()
+    pod, run_state = first_pod()
     bad = replace(outcome(pod, 3, "uid-2"), generations={"uid-of-another-pool": 1})
     pod.session.fence.write(LeaseState(outcome=bad))
-    kept = pod.session.ledger(pod.knowing(memory)).outcome
+    kept = pod.session.lease_state(pod.knowing(run_state)).outcome
     assert kept is not None
     assert kept.earlier == bad
 
@@ -427,4 +427,4 @@ def test_replacement_duration_is_stored_in_lease() -> None:
     pod = Pod()
     new = (machine(f"w-{n}", created_at=pod.world.now() + timedelta(minutes=n)) for n in (1, 2, 3))
     pod.keep(pod.begin(), *new)
-    assert [each.turn for each in pod.session.fence.ledger.paces.values()] == [timedelta(minutes=1)]
+    assert [each.turn for each in pod.session.fence.lease_state.paces.values()] == [timedelta(minutes=1)]

@@ -37,8 +37,8 @@ def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Remediati
     shown = int((booted + timedelta(seconds=clock)).timestamp())
     told = Answer("10.0.0.1", "node-w-1", "v1.12.4", shown, at - booted, "running")
     poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
-    memory = RunState(started_at=after(-7200), steady=Streak(after(-7200), 99))
-    return proof_of(done or act(), Poll(poll, memory, parameters()), Round(at, {STUCK.uid: told}, {}))
+    run_state = RunState(started_at=after(-7200), steady=Streak(after(-7200), 99))
+    return proof_of(done or act(), Poll(poll, run_state, parameters()), Round(at, {STUCK.uid: told}, {}))
 
 
 @pytest.mark.parametrize("seconds", [20, 60, 299, 301, 3_600, 86_400])

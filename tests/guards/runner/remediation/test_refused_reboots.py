@@ -125,8 +125,8 @@ def test_reboot_attempt_counts_against_the_remediation_budget_unless_talos_refus
 
 
 def test_every_reboot_that_talos_refused_for_the_same_machine_is_kept_in_the_lease() -> None:
-    ledger = LeaseState(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
-    kept = {key: value for key, value in annotations(ledger).items() if value is not None}
+    lease_state = LeaseState(acts=(act(State.REFUSED), act(State.REFUSED, 600), act(State.REFUSED, 1200)))
+    kept = {key: value for key, value in annotations(lease_state).items() if value is not None}
     again = lease_state_of({"kind": "Lease", "metadata": {"name": "l", "namespace": "default", "annotations": kept}})
-    assert again.acts == ledger.acts
-    assert pruned(again, replace(LOOK, taken_at=NOON), ()).acts == ledger.acts
+    assert again.acts == lease_state.acts
+    assert pruned(again, replace(LOOK, taken_at=NOON), ()).acts == lease_state.acts

@@ -56,12 +56,12 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     Machine w-2 is really down.
     """
     first = advance(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
-    memory, found = resumed(lasting_part(first.memory), NOON, after(seconds[0])), []
+    run_state, found = resumed(lasting_part(first.run_state), NOON, after(seconds[0])), []
     if forgetful:
-        memory = replace(memory, forgetful=True, good_at=None)
+        run_state = replace(run_state, forgetful=True, good_at=None)
     for second in seconds:
-        poll = advance(memory, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
-        memory = poll.memory
+        poll = advance(run_state, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
+        run_state = poll.run_state
         found.append(decide(poll, builders.WORKERS).exit)
     return found
 

@@ -110,12 +110,12 @@ def asks(verdict: Verdict, seconds: float, looks: int) -> list[int]:
     world, journal, told = bench.simulation, Journal(bench.said), bench.settings()
     session, talos = LeaseSession(world, world, journal, told, Scope.WORKERS), Interposed(bench.talos, counter)
     remediator = Remediator(world, world, journal, talos, session, snapshot)  # type: ignore[arg-type]
-    memory = session.begin(snapshot(at=world.now()))
+    run_state = session.begin(snapshot(at=world.now()))
     found = []
     for _ in range(looks):
         poll = snapshot(down("w-1"), at=world.now())
-        seen, after = remediator.after_poll(advance(memory, poll, told), verdict)
-        memory = seen.memory
+        seen, after = remediator.after_poll(advance(run_state, poll, told), verdict)
+        run_state = seen.run_state
         assert after == verdict
         found.append(counter.calls.count("ask"))
         world.advance(seconds)

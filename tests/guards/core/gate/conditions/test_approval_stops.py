@@ -30,7 +30,7 @@ def waits(**state):
 
 def pinned(*, idle):
     pin = Pin("TalosControlPlane", "cp", CP, 1, 1, Strategy("RollingUpdate", 0, None), idle=idle)
-    return {"memory": {"pinned": {"uid-cp": pin}}}
+    return {"run_state": {"pinned": {"uid-cp": pin}}}
 
 
 STOPS = {
@@ -86,7 +86,7 @@ def test_wait_gives_the_command_that_approves_exactly_this_spec():
 @pytest.mark.parametrize(("spec", "held"), [(SPEC, False), ("another", True)])
 def test_only_an_approval_of_the_current_spec_ends_the_wait(spec, held):
     workflow = WorkflowState(approved=frozenset({f"{spec}:workers"}))
-    assert bool(waits(canary=BEFORE_WORKERS, memory={"workflow": workflow})) is held
+    assert bool(waits(canary=BEFORE_WORKERS, run_state={"workflow": workflow})) is held
 
 
 CHANGES = {

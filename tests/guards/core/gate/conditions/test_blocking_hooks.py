@@ -35,10 +35,10 @@ EXHAUSTED = {"held": timedelta(minutes=11), "repeats": 2, "needs_a_person": True
 
 def prepared(machine=W_1, *, stage=Stage.PREPARE, blamed=(), **preparation):
     """Return a poll at which the `beforeMachine` hook of w-1 has succeeded."""
-    memory = in_round("w-1", ran(BEFORE, prepare=""), stage=stage)
-    memory["preparations"] = {"w-1": Preparation(7, HOOKS, ago(900), ago(0), **preparation)}
-    memory["blamed"] = dict(blamed)
-    return make_poll(machine, W_2, W_3, memory=memory, **hooks(**{BEFORE: ["prepare"]}))
+    run_state = in_round("w-1", ran(BEFORE, prepare=""), stage=stage)
+    run_state["preparations"] = {"w-1": Preparation(7, HOOKS, ago(900), ago(0), **preparation)}
+    run_state["blamed"] = dict(blamed)
+    return make_poll(machine, W_2, W_3, run_state=run_state, **hooks(**{BEFORE: ["prepare"]}))
 
 
 REPEATS = {
@@ -65,7 +65,7 @@ def test_run_pages_and_offers_an_override_after_two_repeats():
 
 
 def test_page_offers_no_override_while_another_successor_is_unproven():
-    poll = soaking(memory={"preparations": {"w-2": Preparation(7, HOOKS, ago(900), ago(0), **EXHAUSTED)}})
+    poll = soaking(run_state={"preparations": {"w-2": Preparation(7, HOOKS, ago(900), ago(0), **EXHAUSTED)}})
     (wait,) = hooks_before(poll, WORKER_POOL, removal(W_2))
     assert wait.urgent is True
     assert wait.remedies == ()
@@ -105,10 +105,10 @@ CALLS = {
 }
 
 
-@pytest.mark.parametrize(("machine", "memory", "again"), **cases(CALLS))
-def test_after_machine_hooks_need_a_new_round_if_another_update_has_followed_their_call(machine, memory, again):
+@pytest.mark.parametrize(("machine", "run_state", "again"), **cases(CALLS))
+def test_after_machine_hooks_need_a_new_round_if_another_update_has_followed_their_call(machine, run_state, again):
     record = succeeded("w-1", "w-1", in_place=True, pending=(Departure("w-1"),))
-    poll = make_poll(machine, W_2, W_3, memory=memory, **hooks())
-    (current,) = poll.memory.rounds
+    poll = make_poll(machine, W_2, W_3, run_state=run_state, **hooks())
+    (current,) = poll.run_state.rounds
     assert cannot_clean_up(poll, record, current) is again
     assert not cannot_clean_up(poll, replace(record, pending=()), current)

@@ -108,7 +108,7 @@ def test_broken_machine_may_skip_a_failing_health_check_only_if_the_check_passed
     passed: tuple[int, ...], node: dict[str, Any], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900, **node)
-    poll = make_poll(broken, W_2, W_3, memory={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
+    poll = make_poll(broken, W_2, W_3, run_state={"passed": {"ceph": tuple(map(ago, passed))} if passed else {}})
     assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
 
 
@@ -125,7 +125,7 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
     skips: bool, others: list[Machine], reasons: list[str]
 ) -> None:
     broken = failed("w-1", 900)
-    poll = make_poll(broken, *others, memory={"passed": {"ceph": (ago(2000), ago(900))}})
+    poll = make_poll(broken, *others, run_state={"passed": {"ceph": (ago(2000), ago(900))}})
     assert list(why_not_skipped(poll, check(skip_for_repair=skips), broken)) == reasons
 
 
@@ -135,7 +135,7 @@ def test_repair_of_a_broken_machine_may_skip_a_health_check_only_if_all_other_ma
 )
 def test_broken_successor_may_skip_a_check_only_if_it_still_passed_stable_for_after_the_wipe(gone, reasons) -> None:
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(gone))
-    poll = make_poll(broken, W_2, W_3, records=[record], memory={"passed": {"ceph": (ago(2000), ago(900))}})
+    poll = make_poll(broken, W_2, W_3, records=[record], run_state={"passed": {"ceph": (ago(2000), ago(900))}})
     assert list(why_not_skipped(poll, SKIPPABLE, broken)) == reasons
 
 
@@ -146,15 +146,15 @@ def test_slow_evaluation_that_began_before_stable_for_had_ended_does_not_let_a_b
     reading = readings.after(earlier, slow, True, due, AHEAD)
     broken, record = failed("w-1", 900), succeeded("w-0", "w-1", gone_at=ago(960))
     poll = make_poll(broken, W_2, W_3, records=[record], checks={SKIPPABLE: replace(FAILING, passed=reading.passed)})
-    reasons = why_not_skipped(replace(poll, memory=note_passes(poll)), SKIPPABLE, broken)
+    reasons = why_not_skipped(replace(poll, run_state=note_passes(poll)), SKIPPABLE, broken)
     assert list(reasons) == ["the check did not pass for stableFor after the wipe or update that led to w-1"]
 
 
 def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_for_repair() -> None:
     passed, earlier = replace(FAILING, passed=(ago(50) - AHEAD, ago(20) - AHEAD)), (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
-    poll = make_poll(checks=checks, memory={"passed": {"ceph": earlier, "restarted": earlier}})
-    assert note_passes(poll) == replace(poll.memory, passed={"ceph": (ago(50), ago(20)), "restarted": earlier})
+    poll = make_poll(checks=checks, run_state={"passed": {"ceph": earlier, "restarted": earlier}})
+    assert note_passes(poll) == replace(poll.run_state, passed={"ceph": (ago(50), ago(20)), "restarted": earlier})
 
 
 @pytest.mark.parametrize("reading", [None, FAILING, passing(900, started=31), passing(59)])

@@ -53,7 +53,7 @@ from tests.support.gate.builders import (
 from tests.support.hooks.polls import BEFORE, hooks, in_round, ran
 
 OVERRIDE = "capi-rollout gate open --cluster homelab --cluster-namespace default --machine {} --reason REASON"
-SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "memory": {"passed": {"ceph": (ago(2000), ago(900))}}}
+SKIPPABLE = {"checks": {check(skip_for_repair=True): FAILING}, "run_state": {"passed": {"ceph": (ago(2000), ago(900))}}}
 OUTDATED = ("version",)
 
 
@@ -161,8 +161,8 @@ def test_stable_for_period_of_a_health_check_restarts_when_a_machine_is_removed_
 def test_scale_up_of_another_pool_does_not_restart_the_period_that_a_health_check_must_pass_for(
     age: int, run_age: int, idle: bool, restarts: bool
 ) -> None:
-    memory = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
-    poll = make_poll(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, memory=memory)
+    run_state = {"started_at": ago(run_age) - AHEAD, "pinned": {WORKER_POOL.uid: replace(pin(WORKER_POOL), idle=idle)}}
+    poll = make_poll(ready("w-1", 15, created_at=ago(age)), checks={CEPH: passing(900)}, run_state=run_state)
     assert any(health_checks(poll, CP_POOL, removal(CP_2))) is restarts
 
 
@@ -260,7 +260,7 @@ def test_pending_after_machine_hooks_block_the_next_removal_even_with_budget_lef
 
 
 def test_before_machine_hooks_of_one_machine_do_not_count_for_another() -> None:
-    poll = make_poll(memory=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
+    poll = make_poll(run_state=in_round("w-2", ran(BEFORE, prepare="")), **hooks(**{BEFORE: ["prepare"]}))
     assert [len(list(hooks_before(poll, WORKER_POOL, removal(each)))) for each in (W_2, W_3)] == [0, 1]
 
 

@@ -31,7 +31,7 @@ FAILURES = {
 
 @pytest.mark.parametrize(("machine", "expected"), **cases(FAILURES))
 def test_time_since_the_last_poll_counts_only_while_the_same_failure_is_seen(machine, expected):
-    poll = make_poll(machine, W_2, W_3, memory={"downtimes": seen(60), "looked_at": ago(10) - AHEAD})
+    poll = make_poll(machine, W_2, W_3, run_state={"downtimes": seen(60), "looked_at": ago(10) - AHEAD})
     assert note_downtimes(poll).downtimes == expected
 
 
@@ -39,11 +39,11 @@ def test_time_since_the_last_poll_counts_only_while_the_same_failure_is_seen(mac
     ("second", "about", "left"), [(W_2, "w-1 stays down", 240), (failed("w-2", 900), "w-1, w-2 stay down", 300)]
 )
 def test_repair_waits_until_every_broken_machine_has_been_seen_down_for_five_minutes(second, about, left):
-    poll = make_poll(BROKEN, second, W_3, memory={"downtimes": seen(60)})
+    poll = make_poll(BROKEN, second, W_3, run_state={"downtimes": seen(60)})
     (wait,) = downtime(poll, WORKER_POOL, removal(BROKEN, loss=Loss.BROKEN))
     assert (wait.rule, wait.about, wait.until) == ("downtime", about, after(left))
 
 
 def test_removal_of_a_healthy_machine_does_not_rely_on_another_one_being_broken():
-    poll = make_poll(BROKEN, W_2, W_3, memory={"downtimes": seen(60)})
+    poll = make_poll(BROKEN, W_2, W_3, run_state={"downtimes": seen(60)})
     assert list(downtime(poll, WORKER_POOL, removal(W_2))) == []

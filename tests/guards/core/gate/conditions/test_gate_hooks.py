@@ -62,11 +62,11 @@ def test_per_machine_hooks_limit_the_run_to_one_replacement_at_a_time(phase, ser
     ("changes", "expected"), [({}, True), ({"abandoned": "stopped"}, False), ({"stage": Stage.REPLACE}, False)]
 )
 def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_or_is_abandoned(changes, expected):
-    assert is_in_hooks(make_poll(memory=in_round("w-1", **changes))) is expected
+    assert is_in_hooks(make_poll(run_state=in_round("w-1", **changes))) is expected
 
 
 @pytest.mark.parametrize(
-    ("memory", "phases"),
+    ("run_state", "phases"),
     [
         ({}, [START, BEFORE]),
         (in_round("w-1", ran(START, snapshot=""), ran(BEFORE, prepare="")), []),
@@ -78,9 +78,11 @@ def test_run_stops_waiting_for_before_machine_hooks_once_the_replacement_starts_
         (in_round("w-1", ran(BEFORE, prepare=""), abandoned="w-2 goes first"), [START, BEFORE]),
     ],
 )
-def test_before_machine_hook_must_run_again_if_it_failed_or_ran_for_another_replacement(memory, phases):
+def test_before_machine_hook_must_run_again_if_it_failed_or_ran_for_another_replacement(run_state, phases):
     names = {START: ("snapshot",), BEFORE: ("prepare",)}
-    assert lacking(make_poll(**hooks(), memory=memory), WORKERS_KEY, "w-1") == {phase: names[phase] for phase in phases}
+    assert lacking(make_poll(**hooks(), run_state=run_state), WORKERS_KEY, "w-1") == {
+        phase: names[phase] for phase in phases
+    }
 
 
 def test_all_unfinished_hooks_are_named_in_one_waiting_message():
@@ -124,7 +126,7 @@ def test_after_machine_hook_may_run_once_the_old_machine_is_gone_and_the_new_one
     ],
 )
 def test_output_of_successful_before_machine_hooks_is_saved_when_the_machine_is_removed(run, prepared):
-    poll = control_plane(memory=in_round("cp-1", run))
+    poll = control_plane(run_state=in_round("cp-1", run))
     assert (departure_of(poll, "cp-1"), departure_of(poll, "cp-0")) == (
         replace(KNOWN, prepared=prepared),
         Departure("cp-0"),
@@ -147,8 +149,8 @@ def test_pending_hook_calls_are_dropped_if_the_pool_no_longer_has_hooks():
 )
 @pytest.mark.parametrize("record", [opened("cp-1"), succeeded("cp-0", "cp-1")], ids=["first", "successor"])
 def test_inputs_for_a_machines_after_machine_hooks_are_saved_once_it_has_a_permit(record, stored, result, expected):
-    memory = in_round("cp-1", ran(BEFORE, prepare=result))
-    poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], memory=memory)
+    run_state = in_round("cp-1", ran(BEFORE, prepare=result))
+    poll = control_plane(replace(record, permitted=stored), permits=[permit("cp-1")], run_state=run_state)
     assert with_pending_hooks(poll, record) == replace(record, permitted=expected)
 
 
@@ -205,7 +207,7 @@ def test_new_machine_counts_as_available_only_since_the_last_after_machine_hook_
     pending, failure, since, left, expected
 ):
     record = replace(PENDING, pending=pending, available_at=since)
-    poll = make_poll(records=[record], **hooks(), memory=in_round("w-0", ran(AFTER, failure, purge="")))
+    poll = make_poll(records=[record], **hooks(), run_state=in_round("w-0", ran(AFTER, failure, purge="")))
     assert with_pending_hooks(poll, record) == replace(record, pending=left, available_at=expected)
 
 
@@ -224,5 +226,5 @@ def test_new_machine_counts_as_available_only_since_the_last_after_machine_hook_
 def test_hooks_count_as_running_until_both_before_rollout_and_before_machine_hooks_have_finished(
     runs, changes, running
 ):
-    memory = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
-    assert has_running_hooks(make_poll(memory=memory)) is running
+    run_state = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
+    assert has_running_hooks(make_poll(run_state=run_state)) is running

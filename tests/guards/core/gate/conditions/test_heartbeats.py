@@ -109,8 +109,8 @@ def test_only_an_empty_machine_goes_without_heartbeats(poll: Poll, going: Machin
 def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> None:
     poll = make_poll(**RUN)
     assert not note_connection(poll).connected
-    memory = lasting_part(suspended(note_connection(connected()), Wait("soak", ""), poll.now))
-    poll = replace(poll, memory=note_connection(replace(poll, memory=memory)))
+    run_state = lasting_part(suspended(note_connection(connected()), Wait("soak", ""), poll.now))
+    poll = replace(poll, run_state=note_connection(replace(poll, run_state=run_state)))
     (wait,) = held(poll)
     assert lacks_heartbeat(wait)
     assert "capi-rollout connect --cluster homelab" in wait.remedies[0].command
@@ -119,11 +119,11 @@ def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> 
 
 def test_the_cli_reports_the_closing_wait_that_the_run_has_stored() -> None:
     stored = Wait("heartbeat", "closing"), Wait("heartbeat", "next", before="w-1"), Wait("soak", "")
-    assert heartbeats_to_succeed(make_poll(memory={"observes": True, "waits": stored})) == stored[:1]
+    assert heartbeats_to_succeed(make_poll(run_state={"observes": True, "waits": stored})) == stored[:1]
 
 
 def test_each_cause_has_a_notification_key_of_its_own() -> None:
-    disconnected = make_poll(memory={"connected": True}, **RUN)
+    disconnected = make_poll(run_state={"connected": True}, **RUN)
     polls = disconnected, connected(error="401"), connected(stale="w-2"), connected(stale="w-3")
     keys = {wait.key for poll in polls for wait in held(poll)}
     assert len(keys) == len(polls)
@@ -131,7 +131,7 @@ def test_each_cause_has_a_notification_key_of_its_own() -> None:
 
 
 def test_rolling_on_without_the_connection_is_marked_as_a_loss_of_safeguards() -> None:
-    (wait,) = held(make_poll(memory={"connected": True}, **RUN))
+    (wait,) = held(make_poll(run_state={"connected": True}, **RUN))
     assert [each.loss for each in wait.remedies] == [Risk.NOTHING, Risk.SAFEGUARDS]
 
 

@@ -23,14 +23,14 @@ CHECKS = encode([check(stable_for=60)])
 HOUR = 3600
 
 
-def workers(windows, checks="", **memory):
+def workers(windows, checks="", **run_state):
     measured = {"replacement_times": {"MachineDeployment w": (timedelta(seconds=560),)}}
-    poll = make_poll(w=OLD, windows=windows, checks=checks, memory=measured | memory)
+    poll = make_poll(w=OLD, windows=windows, checks=checks, run_state=measured | run_state)
     return poll, pool_of(poll, "w")
 
 
-def waits(windows, checks="", **memory):
-    poll, pool = workers(windows, checks, **memory)
+def waits(windows, checks="", **run_state):
+    poll, pool = workers(windows, checks, **run_state)
     return list(window(poll, pool, removals(poll, pool)[0]))
 
 
@@ -96,9 +96,9 @@ SLOW_HOOKS = {
 }
 
 
-@pytest.mark.parametrize(("memory", "pages"), **cases(SLOW_HOOKS))
-def test_operator_is_paged_if_before_hooks_may_use_up_the_next_window_too(memory, pages):
-    (wait,) = waits("11:00 1h", CHECKS, **memory)
+@pytest.mark.parametrize(("run_state", "pages"), **cases(SLOW_HOOKS))
+def test_operator_is_paged_if_before_hooks_may_use_up_the_next_window_too(run_state, pages):
+    (wait,) = waits("11:00 1h", CHECKS, **run_state)
     assert wait.urgent == pages
     assert ("hooks have used up" in wait.reason) == pages
     assert (LENGTHEN in wait.remedies) == pages

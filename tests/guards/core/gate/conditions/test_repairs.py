@@ -47,11 +47,11 @@ def assert_findings(found, expected) -> None:
 
 
 def found_down(*machines: str) -> dict:
-    return {"memory": {"damage": frozenset(f"uid-{name}" for name in machines)}}
+    return {"run_state": {"damage": frozenset(f"uid-{name}" for name in machines)}}
 
 
 def recorded(*machines: str) -> dict:
-    return {"memory": {"last_copies": frozenset(machines)}}
+    return {"run_state": {"last_copies": frozenset(machines)}}
 
 
 WORKERS = {

@@ -16,7 +16,7 @@ def durations(*seconds):
 
 
 def test_estimate_is_the_slowest_measured_replacement():
-    poll = make_poll(memory={"replacement_times": {POOL: durations(100, 300, 200)}})
+    poll = make_poll(run_state={"replacement_times": {POOL: durations(100, 300, 200)}})
     found = estimate(poll, pool_of(poll, "w"))
     assert found.time == timedelta(seconds=300)
     assert found.measured is True
@@ -53,8 +53,8 @@ def test_replacement_is_not_timed_if_it_is_ungated_or_waits_for_another_pool(sta
 
 def finished(departed=-600, created=-500, ready=-200, earlier=(), **state):
     """Return the run state once the workers are complete again. The times are seconds from now."""
-    memory = {"replacing_since": {"uid-w": after(departed)}, "replacement_times": {POOL: durations(*earlier)}}
-    poll = make_poll(memory=memory, **state)
+    run_state = {"replacing_since": {"uid-w": after(departed)}, "replacement_times": {POOL: durations(*earlier)}}
+    poll = make_poll(run_state=run_state, **state)
     return note_replacement_times(with_machine(poll, "w-1", created_at=after(created), ready_since=after(ready)))
 
 
@@ -70,8 +70,8 @@ MEASURED = {
 
 @pytest.mark.parametrize(("state", "seconds"), **cases(MEASURED))
 def test_replacement_lasts_from_the_departure_until_a_successor_is_available(state, seconds):
-    memory = finished(**state)
-    assert (memory.replacement_times, memory.replacing_since) == ({POOL: durations(*seconds)}, {})
+    run_state = finished(**state)
+    assert (run_state.replacement_times, run_state.replacing_since) == ({POOL: durations(*seconds)}, {})
 
 
 def test_only_the_last_three_replacements_are_kept():

@@ -18,7 +18,7 @@ def next_removal(poll, name: str) -> tuple:
 
 
 def rounds(stage: Stage, **changes) -> dict:
-    return {"memory": {"rounds": (Round(1, "w-0", "workers/w", stage, **changes),)}}
+    return {"run_state": {"rounds": (Round(1, "w-0", "workers/w", stage, **changes),)}}
 
 
 NO_RETRY = {

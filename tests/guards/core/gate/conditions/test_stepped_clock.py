@@ -20,7 +20,7 @@ def stepped(poll: Poll, *steps: float) -> Poll:
     """Return the poll after further ones, before each of which the API server's clock was stepped."""
     for step in (0, *steps):
         snapshot = replace(poll.snapshot, server_ahead=poll.snapshot.server_ahead + timedelta(seconds=step))
-        poll = advance(poll.memory, snapshot, poll.parameters)
+        poll = advance(poll.run_state, snapshot, poll.parameters)
     return poll
 
 
@@ -39,25 +39,25 @@ def waits(poll: Poll) -> list[str]:
     ],
 )
 def test_only_a_state_that_rests_on_repair_after_needs_watching(state: str, expected: list[str]) -> None:
-    assert waits(make_poll(w=f"old+{state} old old", memory={"downtimes": {}})) == expected
+    assert waits(make_poll(w=f"old+{state} old old", run_state={"downtimes": {}})) == expected
 
 
 def test_machine_is_described_as_broken_before_any_run_has_watched_it() -> None:
-    poll = make_poll(w="old+off old old", memory={"downtimes": {}, "observes": True})
+    poll = make_poll(w="old+off old old", run_state={"downtimes": {}, "observes": True})
     assert is_broken(machine_of(poll, "w-1"), poll)
 
 
 def test_repair_also_waits_until_the_other_broken_machine_has_been_watched() -> None:
     one = {"uid-w-1": Downtime(after(-660), timedelta(hours=1))}
     both = {"w": "old+broken old old", "x": "old+broken old old", "repair": "true", "repairMachines": "w-1"}
-    assert not any(turn.allowed for turn in plan(make_poll(**both, memory={"downtimes": one})))
+    assert not any(turn.allowed for turn in plan(make_poll(**both, run_state={"downtimes": one})))
     assert any(turn.allowed for turn in plan(make_poll(**both)))
 
 
 @pytest.mark.parametrize(("seen", "expected"), [(59, ["downtime"]), (60, [])])
 def test_watch_is_no_longer_than_repair_after(seen: int, expected: list[str]) -> None:
-    memory = {"downtimes": {"uid-w-1": Downtime(after(-660), timedelta(seconds=seen))}}
-    assert waits(make_poll(w="old+broken old old", memory=memory, repairAfter="1m")) == expected
+    run_state = {"downtimes": {"uid-w-1": Downtime(after(-660), timedelta(seconds=seen))}}
+    assert waits(make_poll(w="old+broken old old", run_state=run_state, repairAfter="1m")) == expected
 
 
 @pytest.mark.parametrize(("steps", "lost"), [((-1800,), 0), ((-900, -900), 0), ((600,), 600), ((-900, 900), 0)])

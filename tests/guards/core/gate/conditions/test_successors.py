@@ -23,7 +23,7 @@ def assert_findings(findings, expected):
 NO_SUCCESSOR = {
     "possible": ({}, []),
     "skew": (AHEAD, [REFUSED]),
-    "skew-at-the-start": (AHEAD | {"memory": {"started_at": after(0)}}, [REFUSED]),
+    "skew-at-the-start": (AHEAD | {"run_state": {"started_at": after(0)}}, [REFUSED]),
     "repair": (AHEAD | {"w": "old+broken old old"}, [REFUSED]),
     "surplus": (AHEAD | {"w": "old new new new"}, []),
     "deleting-is-no-surplus": (AHEAD | {"w": "old new new deleting"}, [REFUSED]),
@@ -36,9 +36,9 @@ NO_SUCCESSOR = {
     ),
     "unsupported": (UNSUPPORTED, []),
     "hosted": (UNSUPPORTED | AHEAD | {"cp": ""}, []),
-    "unsupported-skew": (UNSUPPORTED | AHEAD | {"memory": {"started_at": after(-60)}}, [REFUSED]),
+    "unsupported-skew": (UNSUPPORTED | AHEAD | {"run_state": {"started_at": after(-60)}}, [REFUSED]),
     "unsupported-may-follow": (
-        UNSUPPORTED | AHEAD | {"memory": {"started_at": after(-59)}},
+        UNSUPPORTED | AHEAD | {"run_state": {"started_at": after(-59)}},
         [("order", f"start its upgrade: {SKEW}"), REFUSED],
     ),
     "oldest-member-counts": (
@@ -71,8 +71,8 @@ UNFINISHED = {
     "supported": (reported(5, 1) | {"cp_pool": {}}, []),
     "hosted": (reported(3, 1) | {"cp": ""}, []),
     "missing": (reported(3) | {"cp": "deleting new new"}, [("order", "2 of 3 machines exist")]),
-    "fewer-than-before": ({"cp": "", "memory": {"control_plane_size": 1}}, [("order", "0 of 1 machines exist")]),
-    "scaled-down": (reported(3) | {"memory": {"control_plane_size": 5}}, []),
+    "fewer-than-before": ({"cp": "", "run_state": {"control_plane_size": 1}}, [("order", "0 of 1 machines exist")]),
+    "scaled-down": (reported(3) | {"run_state": {"control_plane_size": 5}}, []),
     "rolling-out": (reported(3, 0), [("order", "0 of 3 machines are up to date")]),
 }
 

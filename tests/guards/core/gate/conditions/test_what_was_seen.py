@@ -79,11 +79,11 @@ def test_after_machine_hook_is_pending_only_if_there_is_evidence_of_an_update(en
 
 
 def test_hook_of_an_earlier_update_does_not_count_for_a_second_update_in_the_same_round():
-    memory = polls.in_round("w-1", polls.ran(polls.AFTER, purge=""), stage=Stage.SOAK, since=ago(60), record="w-1")
+    run_state = polls.in_round("w-1", polls.ran(polls.AFTER, purge=""), stage=Stage.SOAK, since=ago(60), record="w-1")
     stored = {"records": [replace(UPDATED, pending=())], "roster": {WORKERS_KEY: "w-1@20250101T000000 w-2 w-3"}}
-    poll = make_poll(updated(1, updating="running"), W_2, W_3, memory=memory, **stored, **polls.hooks())
+    poll = make_poll(updated(1, updating="running"), W_2, W_3, run_state=run_state, **stored, **polls.hooks())
     assert [each.machine for each in open_replacements(poll)[0].pending] == ["w-1"]
-    rounds = with_rounds(poll, Scope.WORKERS).memory.rounds
+    rounds = with_rounds(poll, Scope.WORKERS).run_state.rounds
     assert [(each.number, each.finished) for each in rounds] == [(7, True), (8, False)]
 
 

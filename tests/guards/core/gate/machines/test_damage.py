@@ -43,11 +43,11 @@ def names(machines) -> list[str]:
 
 def found_down(*machines: str) -> dict:
     """Return the arguments for a repair run that found these machines down when it began."""
-    return REPAIR | {"memory": {"damage": frozenset(f"uid-{name}" for name in machines)}}
+    return REPAIR | {"run_state": {"damage": frozenset(f"uid-{name}" for name in machines)}}
 
 
 def recorded(*entries: str) -> dict:
-    return {"memory": {"last_copies": frozenset(entries)}}
+    return {"run_state": {"last_copies": frozenset(entries)}}
 
 
 def storage(disks: Disks) -> dict:
@@ -89,7 +89,7 @@ CAME_BACK = {
 
 
 def came_back(name: str, **facts):
-    poll = make_poll(records=[record("cp", "cp-1")], memory={"started_at": after(-60)})
+    poll = make_poll(records=[record("cp", "cp-1")], run_state={"started_at": after(-60)})
     return with_machine(poll, name, **{"ready_since": after(-100), "node_ready_since": after(-100)} | facts)
 
 
@@ -188,10 +188,10 @@ SILENT = {
 }
 
 
-@pytest.mark.parametrize(("seen", "ahead", "memory", "doubted"), **cases(SILENT))
-def test_whether_a_stray_node_casts_doubt_if_it_has_been_silent(seen, ahead, memory, doubted):
+@pytest.mark.parametrize(("seen", "ahead", "run_state", "doubted"), **cases(SILENT))
+def test_whether_a_stray_node_casts_doubt_if_it_has_been_silent(seen, ahead, run_state, doubted):
     """`seen` is its last heartbeat, in seconds after the Machine's creation."""
-    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node="").remembering(**memory)
+    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node="").remembering(**run_state)
     found = heartbeats("stray")
     beat = replace(found.beats["stray"], seen_at=machine_of(poll, "w-1").created_at + timedelta(seconds=seen))
     poll = with_snapshot(poll, heartbeats=replace(found, beats={"stray": beat}), server_ahead=timedelta(seconds=ahead))

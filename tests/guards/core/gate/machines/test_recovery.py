@@ -25,13 +25,13 @@ LEFT = {
 
 @pytest.mark.parametrize(("cluster", "machine", "seconds"), **cases(LEFT))
 def test_time_that_is_left(cluster, machine, seconds):
-    poll = make_poll(cluster=cluster, memory={"started_at": after(-10)})
+    poll = make_poll(cluster=cluster, run_state={"started_at": after(-10)})
     assert left_to_recover(poll, replace(machine_of(poll, "w-1"), **machine)) == timedelta(seconds=seconds)
 
 
 @pytest.mark.parametrize(("created", "seconds"), [(-99, 0), (-100, 250)])
 def test_machine_that_this_run_saw_created_needs_no_time(created, seconds):
-    poll = make_poll(memory={"started_at": after(-100)})
+    poll = make_poll(run_state={"started_at": after(-100)})
     machine = replace(machine_of(poll, "w-1"), created_at=after(created), ready_since=after(-50))
     assert left_to_recover(poll, machine) == timedelta(seconds=seconds)
 
@@ -56,5 +56,5 @@ FORGOTTEN = {
 
 @pytest.mark.parametrize(("state", "beats", "connected", "expected"), **cases(FORGOTTEN))
 def test_recovered_machine_is_forgotten_on_a_connected_cluster_only_with_a_heartbeat(state, beats, connected, expected):
-    poll = with_snapshot(make_poll(w=state, memory={"connected": connected}), heartbeats=beats)
+    poll = with_snapshot(make_poll(w=state, run_state={"connected": connected}), heartbeats=beats)
     assert may_be_forgotten(poll, machine_of(poll, "w-1")) is expected

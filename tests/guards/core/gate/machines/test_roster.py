@@ -40,7 +40,7 @@ from tests.support.gate.builders import (
 )
 
 OLD_2, OLD_3 = old("w-2", created_at=ago(1000)), old("w-3", created_at=ago(500))
-UNCONFIRMED = {"memory": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
+UNCONFIRMED = {"run_state": {"unconfirmed": frozenset({WORKER_POOL.uid})}}
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_deleted_pool_is_still_tracked_while_the_rollout_permit_has_records_of_i
 def test_size_of_an_unsupported_control_plane_is_taken_from_the_cluster_status_if_it_is_reported(
     reported: int | None, replicas: int
 ) -> None:
-    poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, memory={"control_plane_size": 4})
+    poll = make_poll(pools=(), cluster={"control_plane_replicas": reported}, run_state={"control_plane_size": 4})
     assert list(groups(poll)) == [Group(CP_KEY, None, HEALTHY_CP, replicas)]
 
 

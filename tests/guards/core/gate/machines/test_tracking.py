@@ -243,7 +243,7 @@ def test_soak_time_starts_once_the_new_machine_is_available_and_the_old_one_is_g
 
 
 def watched(seconds: float, name: str = "w-1") -> dict[str, Any]:
-    return {"memory": {"never_ready": {name: ago(seconds) - AHEAD}}}
+    return {"run_state": {"never_ready": {name: ago(seconds) - AHEAD}}}
 
 
 JOINED = failed("w-1", 50, created_at=ago(200))
@@ -305,7 +305,7 @@ def test_poll_with_an_unknown_node_status_is_no_proof_that_a_new_machine_was_nev
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))
-    assert with_watched_successors(poll).memory.never_ready == (
+    assert with_watched_successors(poll).run_state.never_ready == (
         {} if seconds is None else {"w-1": ago(seconds) - AHEAD}
     )
 
