@@ -27,9 +27,14 @@ A Flux sync removes fields whose field manager is named kubectl*.
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
     """Return a command line of this project's CLI for the polled Cluster."""
-    cluster, runs = poll.snapshot.cluster, poll.parameters.workflow_namespace
-    elsewhere = f"-n {runs}" if runs not in ("", "argo") else ""
-    return cli_hint(verb, cluster.name, cluster.namespace, flags, elsewhere)
+    cluster = poll.snapshot.cluster
+    return cli_hint(verb, cluster.name, cluster.namespace, flags, _namespace_flag(poll.parameters))
+
+
+def _namespace_flag(parameters: Parameters) -> str:
+    """Return the flag for the Workflows' namespace, or "" if that is the default one."""
+    namespace = parameters.workflow_namespace
+    return "" if namespace in ("", "argo") else f"-n {namespace}"
 
 
 def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
@@ -39,19 +44,19 @@ def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowled
 
 def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
     """Return the command for a run of this scope, for a caller that has not read the Cluster."""
-    runs = parameters.workflow_namespace
-    elsewhere = f"-n {runs}" if runs not in ("", "argo") else ""
-    return cli_hint(
-        "submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters, scope), elsewhere
-    )
+    flags = repeated(parameters, scope)
+    return cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, flags, _namespace_flag(parameters))
 
 
 def submit_named(poll: Poll) -> str:
     """Return the command for a run with this poll's scope, `repair` and named machines."""
-    asked = poll.parameters
-    flags = [f"--scope {asked.scope}"] if asked.scope is not Scope.ALL else []
-    flags += ["--repair"] if asked.repair else []
-    flags += [f"--machine {name}" for name in asked.repair_machines]
+    parameters = poll.parameters
+    flags = []
+    if parameters.scope is not Scope.ALL:
+        flags.append(f"--scope {parameters.scope}")
+    if parameters.repair:
+        flags.append("--repair")
+    flags += [f"--machine {name}" for name in parameters.repair_machines]
     return cli(poll, "submit", " ".join(flags))
 
 
@@ -185,8 +190,8 @@ def unmark_connected(poll: Poll) -> str:
 def close(poll: Poll, record: Replacement) -> str:
     """Return the command that deletes an open record. Print `Replacement.closing_discards` with it."""
     # While no run is active, the stored record can be older than the poll's.
-    stored = poll.snapshot.gate.records.replacements if poll.snapshot.gate else ()
-    since = next((each.since for each in stored if each.name == record.name), record.since)
+    stored_records = poll.snapshot.gate.records.replacements if poll.snapshot.gate else ()
+    since = next((stored.since for stored in stored_records if stored.name == record.name), record.since)
     return cli(poll, "gate skip", f"--replacement {record.name} --since {since}")
 
 

@@ -26,14 +26,17 @@ def note_downtimes(poll: Poll) -> RunState:
     if not poll.parameters.enforce:
         return run_state
     elapsed = poll.now - (run_state.looked_at or poll.now)
-    found = {}
+    downtimes = {}
     for machine in filter(_lacks_a_ready_node, others(poll.snapshot)):
         since = (machine.node_ready_since if machine.node else machine.ready_since) or machine.created_at
-        if (known := run_state.downtimes.get(machine.uid)) and known.since == since:
-            found[machine.uid] = known if is_hidden(machine) else replace(known, seen=known.seen + elapsed)
+        previous = run_state.downtimes.get(machine.uid)
+        if previous is None or previous.since != since:
+            downtimes[machine.uid] = Downtime(since)
+        elif is_hidden(machine):  # this poll has not seen it down
+            downtimes[machine.uid] = previous
         else:
-            found[machine.uid] = Downtime(since)
-    return replace(run_state, downtimes=found)
+            downtimes[machine.uid] = replace(previous, seen=previous.seen + elapsed)
+    return replace(run_state, downtimes=downtimes)
 
 
 def _lacks_a_ready_node(machine: Machine) -> bool:
@@ -44,11 +47,12 @@ def left_to_watch(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer a run must see the machine down. Zero unless `repairAfter` has decided its state."""
     if not _lacks_a_ready_node(machine) or loss_of(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
-    known = poll.run_state.downtimes.get(machine.uid)
-    return max(_watch(poll) - (known.seen if known else timedelta(0)), timedelta(0))
+    recorded = poll.run_state.downtimes.get(machine.uid)
+    seen_down_for = recorded.seen if recorded else timedelta(0)
+    return max(_required_downtime(poll) - seen_down_for, timedelta(0))
 
 
-def _watch(poll: Poll) -> timedelta:
+def _required_downtime(poll: Poll) -> timedelta:
     return min(poll.parameters.repair_after, LONGEST_WATCH)
 
 
@@ -60,12 +64,14 @@ def downtime(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
     if removal.loss is Loss.NOTHING:
         return
     machines = others(poll.snapshot) if removal.only_unavailable else removal.machines
-    if unsure := {m: left for m in machines if (left := left_to_watch(poll, m))}:
-        down = f"{names(list(unsure))} {'stays' if len(unsure) == 1 else 'stay'} down"
+    unconfirmed = [machine for machine in machines if left_to_watch(poll, machine)]
+    if unconfirmed:
+        time_left = max(left_to_watch(poll, machine) for machine in unconfirmed)
+        down = f"{names(unconfirmed)} {'stays' if len(unconfirmed) == 1 else 'stay'} down"
         yield Wait(
             "downtime",
             f"confirming that {down}",
-            f"a run must see that for {format_duration(_watch(poll))}, in case a clock was stepped",
-            poll.snapshot.server_time + max(unsure.values()),
+            f"a run must see that for {format_duration(_required_downtime(poll))}, in case a clock was stepped",
+            poll.snapshot.server_time + time_left,
             about=down,
         )

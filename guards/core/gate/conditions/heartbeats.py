@@ -11,7 +11,7 @@ from guards.core.gate.conditions.checks import ROUTINE
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
-from guards.core.heartbeats import Pulse
+from guards.core.heartbeats import Heartbeats, Pulse
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
@@ -19,8 +19,10 @@ from guards.core.verdict import Wait
 from guards.core.wording import few
 from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
 
-DISCONNECTED, UNREADABLE = "disconnected", "unreadable"
-"""The keys of the waits that concern no single Node."""
+# The keys of the waits that concern no single Node.
+DISCONNECTED = "disconnected"
+UNREADABLE = "unreadable"
+
 _CAUSES = {Pulse.STALE: "has stopped renewing its Lease", Pulse.MISSING: "has no Lease"}
 
 
@@ -44,7 +46,7 @@ def heartbeats_to_succeed(poll: Poll) -> tuple[Wait, ...]:
     if poll.parameters.repair:
         return ()
     if poll.run_state.observes:
-        return tuple(each for each in poll.run_state.waits if each.rule == "heartbeat" and not each.before)
+        return tuple(wait for wait in poll.run_state.waits if wait.rule == "heartbeat" and not wait.before)
     return tuple(_waits(poll, None))
 
 
@@ -64,32 +66,44 @@ def lacks_heartbeat(wait: Wait) -> bool:
 
 
 def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
-    found, connect = poll.snapshot.heartbeats, commands.cli(poll, "connect")
-    if found is None:
+    leases = poll.snapshot.heartbeats
+    if leases is None:
         if poll.run_state.connected:
-            stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
-            ways = (
-                safe("connect the cluster again", connect),
-                new_run(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),
-            )
-            yield Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED, remedies=ways)
+            yield _wait_for_connection(poll)
         return
-    if found.error or found.is_outdated(poll.now):
-        reason = f"the Node Leases cannot be read ({found.error or 'no current result'})"
-        restore = safe("restore the workload cluster's API, or renew the access", connect)
-        yield Wait("heartbeat", reason, key=UNREADABLE, remedies=(restore, _ignoring(poll)))
+    if leases.error or leases.is_outdated(poll.now):
+        reason = f"the Node Leases cannot be read ({leases.error or 'no current result'})"
+        restore = safe("restore the workload cluster's API, or renew the access", commands.cli(poll, "connect"))
+        yield Wait("heartbeat", reason, key=UNREADABLE, remedies=(restore, _ignore_heartbeats(poll)))
         return
-    pulses = [(m, found.pulse(m.node)) for m in poll.snapshot.machines if m is not going and _is_relied_on(m, poll)]
-    if silent := [(machine, pulse) for machine, pulse in pulses if pulse in _CAUSES]:
-        nodes = few(f"Node {m.node} of Machine {m.name} {_CAUSES[pulse]}" for m, pulse in silent)
-        remedies = (
-            safe(f"check the power, network and kubelet of Node {few(m.node for m, _ in silent)}"),
-            safe("if the Machine stays Ready, bring Cluster API's controller back", commands.CORE_CONTROLLER),
-            _ignoring(poll),
-        )
-        yield Wait("heartbeat", f"{nodes}, although Cluster API reports Ready", key=silent[0][0].uid, remedies=remedies)
-    elif any(pulse is Pulse.AWAITED for _, pulse in pulses):
+    needed = [machine for machine in poll.snapshot.machines if machine is not going and _is_relied_on(machine, poll)]
+    silent = [machine for machine in needed if leases.pulse(machine.node) in _CAUSES]
+    if silent:
+        yield _wait_for_silent_nodes(poll, leases, silent)
+    elif any(leases.pulse(machine.node) is Pulse.AWAITED for machine in needed):
         yield Wait("heartbeat", "waiting for a heartbeat of every Node", key=ROUTINE)
+
+
+def _wait_for_connection(poll: Poll) -> Wait:
+    stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
+    remedies = (
+        safe("connect the cluster again", commands.cli(poll, "connect")),
+        new_run(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),
+    )
+    return Wait("heartbeat", "the cluster is no longer connected", key=DISCONNECTED, remedies=remedies)
+
+
+def _wait_for_silent_nodes(poll: Poll, leases: Heartbeats, silent: list[Machine]) -> Wait:
+    causes = []
+    for machine in silent:
+        cause = _CAUSES[leases.pulse(machine.node)]
+        causes.append(f"Node {machine.node} of Machine {machine.name} {cause}")
+    remedies = (
+        safe(f"check the power, network and kubelet of Node {few(machine.node for machine in silent)}"),
+        safe("if the Machine stays Ready, bring Cluster API's controller back", commands.CORE_CONTROLLER),
+        _ignore_heartbeats(poll),
+    )
+    return Wait("heartbeat", f"{few(causes)}, although Cluster API reports Ready", key=silent[0].uid, remedies=remedies)
 
 
 def _is_relied_on(machine: Machine, poll: Poll) -> bool:
@@ -97,6 +111,6 @@ def _is_relied_on(machine: Machine, poll: Poll) -> bool:
     return bool(machine.node) and is_ready(machine) and not (is_departing(machine) or is_in_update(machine, poll))
 
 
-def _ignoring(poll: Poll) -> Remedy:
+def _ignore_heartbeats(poll: Poll) -> Remedy:
     """A later run may then remove a machine while another one is dead."""
     return Remedy("let later runs ignore heartbeats", commands.unmark_connected(poll), Risk.DATA)

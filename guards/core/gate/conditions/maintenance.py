@@ -29,8 +29,8 @@ def marked(machines: Iterable[Machine]) -> list[Machine]:
 
 def under_maintenance(poll: Poll, machines: Sequence[Machine]) -> Finding:
     """Return the finding that names these marked machines, with the commands that end their maintenance."""
-    ways = tuple(commands.end_maintenance(poll, machine) for machine in machines[:MOST_REMEDIES])
-    return Finding("maintenance", f"{are(machines)} marked for maintenance", remedies=ways)
+    remedies = tuple(commands.end_maintenance(poll, machine) for machine in machines[:MOST_REMEDIES])
+    return Finding("maintenance", f"{are(machines)} marked for maintenance", remedies=remedies)
 
 
 def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:

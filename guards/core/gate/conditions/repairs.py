@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import with_data
 from guards.core.gate.conditions.priority import queue
+from guards.core.gate.machines.accounting import permitted_set
 from guards.core.gate.machines.damage import (
     candidates,
     damage,
@@ -41,7 +42,8 @@ def repair_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     if pool.scope is Scope.WORKERS:
         yield from _no_successor_before_the_upgrade(poll, pool, removal)
         yield from _not_requested(poll, pool, removal)
-    if len(going := with_data(removal)) > 1:
+    going = with_data(removal)
+    if len(going) > 1:
         text = f"Cluster API would remove {names(going)} in one write, and a repair run allows one machine at a time"
         yield Finding("scale-down", text)
     yield from _wrong_machine(poll, pool, removal)
@@ -60,11 +62,11 @@ def needs_a_name(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     for machine in could_go(poll, pool, removal):
         if machine.name not in suspects or is_available(machine):
             continue
-        ways = commands.repairing(poll, machine), commands.see_explain(poll)
+        remedies = commands.repairing(poll, machine), commands.see_explain(poll)
         if is_broken(machine, poll) or unchanged_for(machine, poll) >= poll.parameters.repair_after:
-            yield Finding("repair", last_copy(machine), remedies=ways)
+            yield Finding("repair", last_copy(machine), remedies=remedies)
         else:
-            yield Finding("repair-after", f"{last_copy(machine)}, and it may still come back", remedies=ways)
+            yield Finding("repair-after", f"{last_copy(machine)}, and it may still come back", remedies=remedies)
 
 
 def recovery(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -85,12 +87,13 @@ def last_copy(machine: Machine) -> str:
 def _one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     moving = in_flight(poll)
     if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
-        moving = [m for m in moving if m.scope is pool.scope or m.uid not in damage(poll)]
+        moving = [machine for machine in moving if machine.scope is pool.scope or machine.uid not in damage(poll)]
     if moving:
         yield Finding("order", f"waiting for {names(moving)}")
     if len(poll.snapshot.machines_in(pool)) < pool.replicas and not waits_for_control_plane(poll.snapshot, pool):
         yield Finding("order", "waiting for a new Machine")
-    if (found := poll.snapshot.heartbeats) and found.read_at is None and not found.error:
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats and heartbeats.read_at is None and not heartbeats.error:
         yield Finding("order", "waiting for the Node Leases")  # `why_named` needs them
 
 
@@ -102,50 +105,68 @@ def _no_successor_before_the_upgrade(poll: Poll, pool: Pool, removal: Removal) -
 
 def _not_requested(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield why the MachineDeployment controller would not use a permit, although a machine is outdated and down."""
-    if blocking := blocking_request(poll, pool, removal):
-        starts = any(m.has_host and may_be_starting(m, poll) and is_empty(poll, m) for m in blocking)
-        text = f"Cluster API removes no outdated machine of this MachineSet while {are(blocking)} unavailable"
-        yield Finding("order" if starts else "repair", text)
+    blocking = blocking_request(poll, pool, removal)
+    if not blocking:
+        return
+    text = f"Cluster API removes no outdated machine of this MachineSet while {are(blocking)} unavailable"
+    if any(machine.has_host and may_be_starting(machine, poll) and is_empty(poll, machine) for machine in blocking):
+        yield Finding("order", text)  # it may still become available, so no operator is needed yet
+    else:
+        yield Finding("repair", text)
 
 
 def blocking_request(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that keep the controller from requesting this removal. Empty if it does."""
-    own = next((each for each in pool.sets if each.uid == removal.permit.uid), None)  # a control plane has none
-    if own is None or not own.outdated or own.uid in requested(poll.snapshot, pool):
+    machine_set = permitted_set(pool, removal.permit)
+    if machine_set is None or not machine_set.outdated or machine_set.uid in requested(poll.snapshot, pool):
         return []
-    down = [m for m in living(poll.snapshot.machines_in(pool)) if not is_available(m) and m.machine_set != own.uid]
-    return [m for m in down if not m.outdated] or down
+    machines = living(poll.snapshot.machines_in(pool))
+    down = [machine for machine in machines if not is_available(machine) and machine.machine_set != machine_set.uid]
+    up_to_date = [machine for machine in down if not machine.outdated]
+    return up_to_date or down
 
 
 def _wrong_machine(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
     """Yield a hold unless every machine that the controller could pick may go now."""
-    found, first = candidates(poll, pool, removal), next_to_go(poll, pool, removal)
-    named = poll.parameters.repair_machines
-    if not found:
+    down = candidates(poll, pool, removal)
+    if not down:
         yield Finding("repair", "a repair run removes no available machine")
-    elif not first:
-        reason = why_named(poll, found[0])
-        yield Finding(
-            "repair", f"{names(found)} may go only if you name {'it' if len(found) == 1 else 'them'}: {reason}"
-        )
-    elif early := [m for m in first if loss_of(poll, m) > Loss.DEGRADED]:
-        yield Finding("repair-after", f"{names(early)} may still come back")
-    elif rivals := [m for m in could_go(poll, pool, removal) if m not in first]:
-        may_go_soon = [m for m in rivals if m in found and m.name in named and loss_of(poll, m) > Loss.DEGRADED]
-        if may_go_soon == rivals and not is_empty(poll, first[0]):  # it then does not matter which one goes first
+        return
+    chosen = next_to_go(poll, pool, removal)
+    if not chosen:
+        pronoun = "it" if len(down) == 1 else "them"
+        yield Finding("repair", f"{names(down)} may go only if you name {pronoun}: {why_named(poll, down[0])}")
+        return
+    too_recent = [machine for machine in chosen if _may_come_back(poll, machine)]
+    if too_recent:
+        yield Finding("repair-after", f"{names(too_recent)} may still come back")
+        return
+
+    rivals = [machine for machine in could_go(poll, pool, removal) if machine not in chosen]
+    if rivals:
+        named = poll.parameters.repair_machines
+        all_go_soon = all(rival in down and rival.name in named and _may_come_back(poll, rival) for rival in rivals)
+        if all_go_soon and not is_empty(poll, chosen[0]):  # it then does not matter which one goes first
             yield Finding("repair-after", f"{names(rivals)} may still come back")
         else:
-            yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(first)}")
-    elif not (removal.only_unavailable and _outrank_the_available(poll, pool, first)):
-        yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(first)}")
+            yield Finding("delete-machine", f"the controller could remove {names(rivals)} instead of {names(chosen)}")
+    elif not (removal.only_unavailable and _outrank_the_available(poll, pool, chosen)):
+        yield Finding("delete-machine", f"the controller could remove an available machine instead of {names(chosen)}")
 
 
-def _outrank_the_available(poll: Poll, pool: Pool, first: list[Machine]) -> bool:
+def _may_come_back(poll: Poll, machine: Machine) -> bool:
+    """Return whether an unavailable machine has not been down for long enough to be repaired."""
+    return loss_of(poll, machine) > Loss.DEGRADED
+
+
+def _outrank_the_available(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
     """Return False if a worker's MachineSet could pick an available machine. One that is only silent ties with them."""
     if pool.scope is Scope.CONTROL_PLANE:
         return True
-    peers = (m for m in living(poll.snapshot.machines_in(pool)) if m.machine_set == first[0].machine_set)
-    return bool(certainly_first(poll.snapshot, pool, [*first, *filter(is_available, peers)], {m.uid for m in first}))
+    machines = living(poll.snapshot.machines_in(pool))
+    available = [peer for peer in machines if peer.machine_set == chosen[0].machine_set and is_available(peer)]
+    chosen_uids = {machine.uid for machine in chosen}
+    return certainly_first(poll.snapshot, pool, chosen + available, chosen_uids) > 0
 
 
 def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
@@ -153,18 +174,26 @@ def next_to_go(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
 
     Those that have not been down for long enough are returned only if there is no other.
     """
-    named = poll.parameters.repair_machines
-    allowed = [m for m in candidates(poll, pool, removal) if m.name in named or not why_named(poll, m)]
-    allowed = [m for m in allowed if not m.maintenance_marks]
-    allowed = [m for m in allowed if is_empty(poll, m)] or allowed
-    return [m for m in allowed if loss_of(poll, m) <= Loss.DEGRADED] or allowed
+    allowed = []
+    for machine in candidates(poll, pool, removal):
+        if machine.maintenance_marks:
+            continue
+        if machine.name in poll.parameters.repair_machines or not why_named(poll, machine):
+            allowed.append(machine)
+    empty = [machine for machine in allowed if is_empty(poll, machine)]
+    preferred = empty or allowed
+    due = [machine for machine in preferred if not _may_come_back(poll, machine)]
+    return due or preferred
 
 
 def why_named(poll: Poll, machine: Machine) -> str:
     """Return why the machine goes only if the operator names it, or "" if it needs no name."""
     if is_empty(poll, machine):
-        return doubt(poll, machine) or (last_copy(machine) if machine in recorded_last_copies(poll) else "")
-    if len(down := down_with_data(poll)) > 1:
+        if reason := doubt(poll, machine):
+            return reason
+        return last_copy(machine) if machine in recorded_last_copies(poll) else ""
+    down = down_with_data(poll)
+    if len(down) > 1:
         return f"{are(down)} down together, so one of them may hold the last copy of some data"
     if machine.name in last_copies(poll):
         return last_copy(machine)
@@ -172,16 +201,17 @@ def why_named(poll: Poll, machine: Machine) -> str:
 
 
 def _others_go_first(poll: Poll) -> Iterator[Finding]:
-    pending = [(pool, removal) for pool, found in queue(poll) for removal in found if removal.machines]
-    if members_down := [m for m in down_with_data(poll) if m.scope is Scope.CONTROL_PLANE]:
-        queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
-        yield Finding(
-            "order" if queued else "repair", f"the control plane must be repaired first ({names(members_down)})"
-        )
+    """Hold a worker that may have data until the control plane and the empty workers are repaired."""
+    pending = []
+    for pool, removals in queue(poll):
+        pending += [(pool, removal) for removal in removals if removal.machines]
+    members_down = [machine for machine in down_with_data(poll) if machine.scope is Scope.CONTROL_PLANE]
+    if members_down:
+        is_queued = any(pool.scope is Scope.CONTROL_PLANE for pool, _ in pending)
+        text = f"the control plane must be repaired first ({names(members_down)})"
+        yield Finding("order" if is_queued else "repair", text)
     for pool, removal in pending:
-        if (
-            removal.loss is Loss.NOTHING
-            and next_to_go(poll, pool, removal)
-            and not blocking_request(poll, pool, removal)
-        ):
+        if removal.loss is not Loss.NOTHING:
+            continue
+        if next_to_go(poll, pool, removal) and not blocking_request(poll, pool, removal):
             yield Finding("order", f"{removal} is empty and goes first")

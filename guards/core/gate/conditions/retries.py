@@ -27,12 +27,13 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
         return
     for reason in what_else_is_missing(poll, removal.machines[0]):
         yield Finding("retry", f"a retry needs every other machine, and {reason}")
-    for each in poll.run_state.rounds:
-        if each.stage is Stage.FINISH and not each.finished:  # its success would count for the next successor
-            yield Finding("retry", f"the afterMachine hooks of {each.machine} are still running")
+    for round_ in poll.run_state.rounds:
+        if round_.stage is Stage.FINISH and not round_.finished:  # its success would count for the next successor
+            yield Finding("retry", f"the afterMachine hooks of {round_.machine} are still running")
     for earlier in allowed:
         yield Finding("retry", f"{earlier} goes first")
     # The permit of a surplus control-plane machine makes no replica unavailable.
     member_may_go = other_members_permit(poll, removal.permit) is not None
-    if member_may_go or sum(unavailable(poll, each, [removal.permit]) for each in poll.snapshot.pools) > 1:
+    worst_case = sum(unavailable(poll, any_pool, [removal.permit]) for any_pool in poll.snapshot.pools)
+    if member_may_go or worst_case > 1:
         yield Finding("retry", "an earlier permit may still be used")

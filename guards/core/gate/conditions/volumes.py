@@ -21,31 +21,41 @@ MOST_NAMED = 10
 
 def at_stake(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes, waived or not, about the data that wiping these machines would destroy."""
-    fresh = never_ready(poll)
-    names = {m.name for m in machines if m.node and m.name not in fresh and loss_of(poll, m) is not Loss.NOTHING}
-    found: list[Outcome] = []
-    for probe, (rule, *_) in PER_MACHINE.items() if names else ():
-        if (results := poll.snapshot.probed.outcomes.get(probe)) is not None:
-            found += [
-                each for each in results if each.pool == pool.reference and (not each.machine or each.machine in names)
-            ]
+    unused = never_ready(poll)
+    with_data = set()
+    for machine in machines:
+        if machine.node and machine.name not in unused and loss_of(poll, machine) is not Loss.NOTHING:
+            with_data.add(machine.name)
+    if not with_data:
+        return []
+
+    outcomes = []
+    for probe, rules in PER_MACHINE.items():
+        probed = poll.snapshot.probed.outcomes.get(probe)
+        if probed is not None:
+            in_pool = [outcome for outcome in probed if outcome.pool == pool.reference]
+            outcomes += [outcome for outcome in in_pool if not outcome.machine or outcome.machine in with_data]
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.observes:
-            found.append(Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, f"{rule} has not been evaluated"))
-    return found
+            text = f"{rules[0]} has not been evaluated"
+            outcomes.append(Outcome(rules[0], Status.UNKNOWN, pool.reference, pool.name, text))
+    return outcomes
 
 
 def against_a_wipe(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[Outcome]:
     """Return the outcomes that forbid wiping these machines."""
     waivers = poll.parameters.waive
-    found = (each for each in at_stake(poll, pool, machines) if each.status is not Status.SKIPPED)
-    return [each for each in found if not is_waived(waivers, each.rule, each.name)]
+    unmet = (outcome for outcome in at_stake(poll, pool, machines) if outcome.status is not Status.SKIPPED)
+    return [outcome for outcome in unmet if not is_waived(waivers, outcome.rule, outcome.name)]
 
 
 def to_be_wiped(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a held scale-down may wipe."""
-    next_up = {m.uid for removal in removals(poll, pool) for m in could_go(poll, pool, removal)}
-    machines = [m for m in living(poll.snapshot.machines_in(pool)) if m.outdated or m.uid in next_up]
-    return _not_updated_in_place(poll, pool, machines)
+    next_up: set[str] = set()
+    for removal in removals(poll, pool):
+        next_up.update(machine.uid for machine in could_go(poll, pool, removal))
+    machines = living(poll.snapshot.machines_in(pool))
+    going = [machine for machine in machines if machine.outdated or machine.uid in next_up]
+    return _not_updated_in_place(poll, pool, going)
 
 
 def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> list[Machine]:
@@ -53,9 +63,10 @@ def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> li
 
     A pool with a surplus deletes some after moving them. A control-plane provider decides only once it has the permit.
     """
-    surplus = len(living(poll.snapshot.machines_in(pool))) > pool.replicas
-    moving = {each.uid for each in pool.sets if each.outdated and each.moves and not surplus}
-    return [m for m in machines if m.machine_set not in moving]
+    if len(living(poll.snapshot.machines_in(pool))) > pool.replicas:
+        return machines
+    moving = {machine_set.uid for machine_set in pool.sets if machine_set.outdated and machine_set.moves}
+    return [machine for machine in machines if machine.machine_set not in moving]
 
 
 def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -63,22 +74,29 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 
     It pages at once, except during another replacement, whose rebuild may end it.
     """
-    found = against_a_wipe(poll, pool, _not_updated_in_place(poll, pool, could_go(poll, pool, removal)))
+    at_risk = _not_updated_in_place(poll, pool, could_go(poll, pool, removal))
+    outcomes = against_a_wipe(poll, pool, at_risk)
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
-    rebuilding = any(each.departed_at for each in records)
-    for each in found[:MOST_NAMED]:
-        failed = each.status is Status.FAILED
-        text = each.text if failed else f"not checked: {each.text}"
-        remedies = list(each.remedies or [safe("fix the cause, so that the data survives the wipe")])
-        if each.machine not in ("", *(m.name for m in removal.machines)):
-            text += f"; the controller could pick {each.machine} instead"
-            remedies += [several(f"make {removal} go first", (commands.mark(poll, m.name) for m in removal.machines))]
-        remedies.append(_next_run(poll, each))
-        urgent = failed and not (rebuilding and each.rule in PER_MACHINE[Probe.STORAGE])
-        yield Wait(each.rule, text, key=f"{each.rule}/{each.name}", remedies=tuple(remedies), urgent=urgent)
-    if more := found[MOST_NAMED:]:
+    is_rebuilding = any(record.departed_at for record in records)
+    for outcome in outcomes[:MOST_NAMED]:
+        yield _volume_wait(poll, removal, outcome, is_rebuilding=is_rebuilding)
+    if unnamed := outcomes[MOST_NAMED:]:
         listing = inspection("list all the volumes", commands.cli(poll, "plan"))
-        yield Wait(more[0].rule, f"{len(more)} more volumes", key="more", remedies=(listing,))
+        yield Wait(unnamed[0].rule, f"{len(unnamed)} more volumes", key="more", remedies=(listing,))
+
+
+def _volume_wait(poll: Poll, removal: Removal, outcome: Outcome, *, is_rebuilding: bool) -> Wait:
+    has_failed = outcome.status is Status.FAILED
+    text = outcome.text if has_failed else f"not checked: {outcome.text}"
+    remedies = list(outcome.remedies or [safe("fix the cause, so that the data survives the wipe")])
+    expected = [machine.name for machine in removal.machines]
+    if outcome.machine and outcome.machine not in expected:
+        text += f"; the controller could pick {outcome.machine} instead"
+        remedies.append(several(f"make {removal} go first", [commands.mark(poll, name) for name in expected]))
+    remedies.append(_next_run(poll, outcome))
+    may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE[Probe.STORAGE]
+    key = f"{outcome.rule}/{outcome.name}"
+    return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=has_failed and not may_end_by_itself)
 
 
 def _next_run(poll: Poll, outcome: Outcome) -> Remedy:

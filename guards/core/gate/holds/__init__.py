@@ -50,7 +50,7 @@ def _no_usable_window(request: Request) -> Iterator[Finding]:
 
 
 def _retry(request: Request) -> Iterator[Finding]:
-    return retry_holds(request.poll, request.pool, request.removal, [each for _, each in request.allowed_ahead])
+    return retry_holds(request.poll, request.pool, request.removal, [removal for _, removal in request.allowed_ahead])
 
 
 def _possible_last_copy(request: Request) -> Iterator[Finding]:

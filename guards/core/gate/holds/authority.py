@@ -15,7 +15,8 @@ from guards.shared.remedies import new_run, rerun, safe
 
 
 def not_ours_to_permit(request: Request) -> Iterator[Finding]:
-    poll, pool = request.poll, request.pool
+    poll = request.poll
+    pool = request.pool
     gate = gate_of(poll.snapshot)
     if gate.missing:
         yield Finding("gate", gate.missing, remedies=(commands.CHECK_INSTALLATION,))
@@ -35,7 +36,8 @@ def not_ours_to_permit(request: Request) -> Iterator[Finding]:
 
 
 def stopped_by_operator(request: Request) -> Iterator[Finding]:
-    poll, cluster = request.poll, request.poll.snapshot.cluster
+    poll = request.poll
+    cluster = request.poll.snapshot.cluster
     if cluster.hold is not None:
         ways = commands.lift_hold(poll), rerun(commands.submit(poll))
         yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold!r}", remedies=ways)
@@ -46,7 +48,8 @@ def stopped_by_operator(request: Request) -> Iterator[Finding]:
 
 def health_unknown(request: Request) -> Iterator[Finding]:
     """Unknown is never healthy. That goes for every machine of the cluster, not only for those of this pool."""
-    snapshot, pool = request.poll.snapshot, request.pool
+    snapshot = request.poll.snapshot
+    pool = request.pool
     if snapshot.cluster.remote_connection is not Ready.TRUE:
         yield Finding("unknown", "Cluster API does not report a connection to the workload cluster")
     stale = [machine for machine in living(snapshot.machines) if is_hidden(machine)]

@@ -23,9 +23,10 @@ from guards.shared.remedies import new_run, several
 
 def budget(request: Request) -> Iterator[Finding]:
     """Let a machine go only if the budget has room for it beside everything else that uses the budget."""
-    poll, pool = request.poll, request.pool
+    poll = request.poll
+    pool = request.pool
     scopes = SCOPES if poll.parameters.budget_scope is BudgetScope.CLUSTER else (pool.scope,)
-    peers = [each for each in poll.snapshot.pools if each is not pool and each.scope in scopes]
+    peers = [peer for peer in poll.snapshot.pools if peer is not pool and peer.scope in scopes]
 
     used: dict[str, int] = {}
     for peer in peers:
@@ -47,8 +48,10 @@ def budget(request: Request) -> Iterator[Finding]:
     if sum(used.values()) < limit:
         return
     if sum(stranded_replicas(poll, peer) for peer in peers) >= limit:  # waiting would not free the budget
-        own = new_run(commands.submit(poll, "--budget-scope scope"), text="roll with a budget for each scope")
-        yield from cycle_holds(poll, pool, request.removal, "the shared budget is used up", own)
+        separate_budgets = new_run(
+            commands.submit(poll, "--budget-scope scope"), text="roll with a budget for each scope"
+        )
+        yield from cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
     yield Finding("budget", f"waiting for {few(used)} (budget {limit})")
 
 
@@ -61,7 +64,9 @@ def _is_about_to_remove(request: Request, peer: Pool) -> bool:
 
 def one_machine_per_pool(request: Request) -> Iterator[Finding]:
     """Let a worker go only while the rest of its pool is complete. For the control plane, `quorum` does that."""
-    poll, pool, removal = request.poll, request.pool, request.removal
+    poll = request.poll
+    pool = request.pool
+    removal = request.removal
     if pool.scope is not Scope.WORKERS:
         return
     machines = poll.snapshot.machines_in(pool)
@@ -87,7 +92,9 @@ def no_longer_free(request: Request) -> Iterator[Finding]:
 
     It would if an earlier permit is used too, or if a scale-down takes a healthy worker and keeps one that is down.
     """
-    poll, pool, removal = request.poll, request.pool, request.removal
+    poll = request.poll
+    pool = request.pool
+    removal = request.removal
     if not removal.free:
         return
     # A machine that has only just become Ready is not relied on, but its removal is a loss all the same.

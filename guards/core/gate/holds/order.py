@@ -20,7 +20,9 @@ from guards.shared.remedies import Remedy, new_run
 
 def out_of_turn(request: Request) -> Iterator[Finding]:
     """Withhold the permit while an unavailable machine, or the control plane, has its turn."""
-    poll, pool, removal = request.poll, request.pool, request.removal
+    poll = request.poll
+    pool = request.pool
+    removal = request.removal
     # A machine that is down may hold a copy that another one needs, so nothing with data goes at the same time.
     for _, earlier in request.allowed_ahead:
         if not with_data(earlier):

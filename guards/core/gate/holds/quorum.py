@@ -13,7 +13,9 @@ from guards.parameters import Scope
 
 def quorum(request: Request) -> Iterator[Finding]:
     """Let a control-plane machine go only while every other member exists, is healthy, and has no permit."""
-    poll, pool, removal = request.poll, request.pool, request.removal
+    poll = request.poll
+    pool = request.pool
+    removal = request.removal
     if pool.scope is not Scope.CONTROL_PLANE:
         return
     (target,) = removal.machines  # the permit names this Machine, so no other one can go with it

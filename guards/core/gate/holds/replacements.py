@@ -43,7 +43,9 @@ def open_replacement(request: Request) -> Iterator[Finding]:
 
 
 def _too_many_in_one_write(request: Request) -> Iterator[Finding]:
-    poll, pool, going = request.poll, request.pool, with_data(request.removal)
+    poll = request.poll
+    pool = request.pool
+    going = with_data(request.removal)
     limit = most_open(poll, *SCOPES)
     if poll.parameters.repair:
         return  # a repair run has a stricter hold of its own
@@ -70,7 +72,8 @@ def _already_open(request: Request) -> Iterator[Finding]:
 
 def _about_to_open(request: Request) -> Iterator[Finding]:
     """Count the removals that have no record yet: those that get a permit at this poll, and those that need none."""
-    poll, removal = request.poll, request.removal
+    poll = request.poll
+    removal = request.removal
     limit = most_open(poll, *SCOPES)
     recorded = {record.name for record in counted_against(poll, request.pool, removal)}
     # Every replacement counts against a guarded one, also against one that gets its permit at this poll.

@@ -44,7 +44,7 @@ def has_permit(poll: Poll, machine: Machine) -> bool:
 
 def unpermitted(snapshot: Snapshot) -> list[Machine]:
     """Return the machines that are being removed although no permit or override allowed it."""
-    found = []
+    machines = []
     for pool in snapshot.pools:
         if not _needs_permits(snapshot, pool):
             continue
@@ -54,8 +54,8 @@ def unpermitted(snapshot: Snapshot) -> list[Machine]:
             if machine.name in pool.remediating:
                 continue  # the gate admits a provider's own remediation
             if not any(accounts_for(permit, machine, snapshot) for permit in _entries(snapshot)):
-                found.append(machine)
-    return found
+                machines.append(machine)
+    return machines
 
 
 def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
@@ -68,14 +68,14 @@ def _needs_permits(snapshot: Snapshot, pool: Pool) -> bool:
 
 def unpermitted_updates(snapshot: Snapshot) -> list[Machine]:
     """Return the control-plane machines that are being updated in place without a permit or an override."""
-    found = []
+    machines = []
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
         if is_open(snapshot, pool):
             continue  # its updates need no permit
         for machine in snapshot.machines_in(pool):
             if machine.updating and not any(is_for(permit, machine) for permit in _entries(snapshot)):
-                found.append(machine)
-    return found
+                machines.append(machine)
+    return machines
 
 
 def _entries(snapshot: Snapshot) -> tuple[Permit, ...]:

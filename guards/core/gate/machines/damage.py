@@ -20,37 +20,46 @@ from guards.shared.storage import Disks, parse_storage
 
 def note_damage(poll: Poll) -> RunState:
     """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
-    run_state = poll.run_state
-    found = damage(poll) & poll.once(_not_back) if poll.parameters.repair else None
+    still_down = None
+    if poll.parameters.repair:
+        still_down = damage(poll) & poll.once(_unrecovered_uids)
     suspects = last_copies(poll)
-    kept = (m.name for m in poll.snapshot.machines if m.name in suspects and not may_be_forgotten(poll, m))
-    return replace(run_state, damage=found, last_copies=_out_of_sight(poll).union(kept))
+    kept = set(_unlisted_last_copies(poll))
+    for machine in poll.snapshot.machines:
+        if machine.name in suspects and not may_be_forgotten(poll, machine):
+            kept.add(machine.name)
+    return replace(poll.run_state, damage=still_down, last_copies=frozenset(kept))
 
 
-def _out_of_sight(poll: Poll) -> frozenset[str]:
+def _unlisted_last_copies(poll: Poll) -> frozenset[str]:
     """Return the recorded last copies that this poll does not list, except those that the run may remove by name.
 
     Such a machine need not be gone: its pool may be exempt for a while. If it is gone, its entry has no effect.
     """
-    listed = (each for m in poll.snapshot.machines for each in (m.name, m.uid))
-    return poll.run_state.last_copies.difference(listed, poll.parameters.repair_machines)
+    names = [machine.name for machine in poll.snapshot.machines]
+    uids = [machine.uid for machine in poll.snapshot.machines]
+    return poll.run_state.last_copies.difference(names, uids, poll.parameters.repair_machines)
 
 
 def recorded_last_copies(poll: Poll) -> list[Machine]:
     """Return the machines that `RunState.last_copies` lists. A stored state may list them by UID."""
     stored = poll.run_state.last_copies
-    return [m for m in poll.snapshot.machines if m.name in stored or m.uid in stored] if stored else []
+    if not stored:
+        return []
+    return [machine for machine in poll.snapshot.machines if machine.name in stored or machine.uid in stored]
 
 
 def damage(poll: Poll) -> frozenset[str]:
     """Return the UIDs of the machines that the repair run found down, or that one would find if it began now."""
-    return poll.once(_not_back) if poll.run_state.damage is None else poll.run_state.damage
+    return poll.once(_unrecovered_uids) if poll.run_state.damage is None else poll.run_state.damage
 
 
-def _not_back(poll: Poll) -> frozenset[str]:
-    """A machine that has only just become Ready again stays in the sets that it is in."""
-    suspects = {m.uid for m in (*recorded_last_copies(poll), *others(poll.snapshot))}.union(poll.run_state.damage or ())
-    return frozenset(m.uid for m in poll.snapshot.machines if m.uid in suspects and not is_back(m, poll))
+def _unrecovered_uids(poll: Poll) -> frozenset[str]:
+    """Return the unavailable machines, and the recorded ones that have only just become Ready again."""
+    uids = {machine.uid for machine in (*recorded_last_copies(poll), *others(poll.snapshot))}
+    uids.update(poll.run_state.damage or ())
+    suspects = [machine for machine in poll.snapshot.machines if machine.uid in uids]
+    return frozenset(machine.uid for machine in suspects if not is_back(machine, poll))
 
 
 def last_copies(poll: Poll) -> frozenset[str]:
@@ -59,9 +68,9 @@ def last_copies(poll: Poll) -> frozenset[str]:
 
 
 def _last_copies(poll: Poll) -> frozenset[str]:
-    found = {machine.name for machine in recorded_last_copies(poll)}
+    names = {machine.name for machine in recorded_last_copies(poll)}
     if not poll.parameters.enforce:
-        return frozenset(found)
+        return frozenset(names)
     down = []
     for machine in down_with_data(poll):
         if poll.parameters.repair:
@@ -72,15 +81,16 @@ def _last_copies(poll: Poll) -> frozenset[str]:
             down.append(machine)
     for machine in down:
         if machine.deleting_since is None and (len(down) > 1 or _missed_a_wipe(poll, machine)):
-            found.add(machine.name)
+            names.add(machine.name)
     for record in tracked(poll).replacements:
-        found.update(machine.name for machine in poll.snapshot.machines if _came_back_unseen(poll, machine, record))
-    return frozenset(found)
+        names.update(machine.name for machine in poll.snapshot.machines if _came_back_unseen(poll, machine, record))
+    return frozenset(names)
 
 
 def _came_back_unseen(poll: Poll, machine: Machine, record: Replacement) -> bool:
     """Return whether the machine's Node was down during this replacement, and returned just before the run began."""
-    since, wiped_at = machine.node_ready_since, record.departed_at
+    since = machine.node_ready_since
+    wiped_at = record.departed_at
     if since is None or wiped_at is None or not is_available(machine) or machine.name == record.successor:
         return False
     began = poll.run_state.started_at + poll.snapshot.server_ahead
@@ -92,12 +102,16 @@ def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:
 
     Timestamps prove nothing: a rebuild outlasts a boot, and Ready changes again when a failed host is turned off.
     """
-    return any(r.departed_at and machine.name not in (r.departed, r.successor) for r in tracked(poll).replacements)
+    for record in tracked(poll).replacements:
+        if record.departed_at and machine.name not in (record.departed, record.successor):
+            return True
+    return False
 
 
 def down_with_data(poll: Poll) -> list[Machine]:
     """Return the unavailable machines that may hold data, including those that are being deleted."""
-    return [m for m in others(poll.snapshot) if not is_back(m, poll) and (not is_empty(poll, m) or doubt(poll, m))]
+    down = [machine for machine in others(poll.snapshot) if not is_back(machine, poll)]
+    return [machine for machine in down if not is_empty(poll, machine) or doubt(poll, machine)]
 
 
 def keeps_disks(poll: Poll) -> bool:
@@ -107,52 +121,70 @@ def keeps_disks(poll: Poll) -> bool:
 
 def doubt(poll: Poll, machine: Machine) -> str:
     """Return how removing an empty worker could lose data after all, or "" if it cannot."""
-    own = (pool for pool in poll.snapshot.pools if machine in poll.snapshot.machines_in(pool))
-    if keeps_disks(poll) and any(len(living(poll.snapshot.machines_in(pool))) > pool.replicas for pool in own):
+    if keeps_disks(poll) and _pool_has_surplus(poll, machine):
         return f"scaling {machine.name} away gives up the data disks that its host has kept"
-    found = poll.snapshot.heartbeats
-    if found and machine.has_host and not machine.node and machine.name in never_booted(poll):
-        if found.error:
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats and machine.has_host and not machine.node and machine.name in never_booted(poll):
+        if heartbeats.error:
             return f"the Node Leases cannot be read, so a Node may be running on the host of {machine.name}"
-        claimed = {m.node for m in poll.snapshot.machines}
-        if unclaimed := sorted(_may_be_its_own(poll, machine, found) - claimed):
-            return f"Node {unclaimed[0]} belongs to no Machine, and may run on the host of {machine.name}"
+        claimed = {other.node for other in poll.snapshot.machines}
+        unclaimed = _possible_nodes(poll, machine, heartbeats) - claimed
+        if unclaimed:
+            return f"Node {min(unclaimed)} belongs to no Machine, and may run on the host of {machine.name}"
     return ""
 
 
-def _may_be_its_own(poll: Poll, machine: Machine, found: Heartbeats) -> set[str]:
+def _pool_has_surplus(poll: Poll, machine: Machine) -> bool:
+    for pool in poll.snapshot.pools:
+        machines = poll.snapshot.machines_in(pool)
+        if machine in machines and len(living(machines)) > pool.replicas:
+            return True
+    return False
+
+
+def _possible_nodes(poll: Poll, machine: Machine, heartbeats: Heartbeats) -> set[str]:
     """Return the Nodes, except those that this run has seen silent since before it saw the Machine created."""
     if machine.uid in damage(poll):  # it is older than the run
-        return set(found.beats)
+        return set(heartbeats.beats)
     if poll.run_state.ages_since is not None and poll.run_state.ages_since > poll.run_state.started_at:
-        return set(found.beats)  # the clock has been stepped, so the Machine may look newer than it is
+        return set(heartbeats.beats)  # the clock has been stepped, so the Machine may look newer than it is
     created = machine.created_at - poll.snapshot.server_ahead
-    return {node for node, beat in found.beats.items() if beat.seen_at >= created}
+    return {node for node, beat in heartbeats.beats.items() if beat.seen_at >= created}
 
 
 def candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the unavailable machines that this removal takes, or would take if they were annotated."""
-    down = (m for m in poll.snapshot.machines_in(pool) if not (is_available(m) or is_departing(m)))
-    found = [m for m in down if m.uid in damage(poll) or is_empty(poll, m)]
-    if pool.scope is Scope.WORKERS:
-        found = [m for m in found if m.machine_set == removal.permit.uid]
-    return list(by_priority(poll.snapshot, pool, found))
+    machines = []
+    for machine in poll.snapshot.machines_in(pool):
+        if is_available(machine) or is_departing(machine):
+            continue
+        if pool.scope is Scope.WORKERS and machine.machine_set != removal.permit.uid:
+            continue
+        if machine.uid in damage(poll) or is_empty(poll, machine):
+            machines.append(machine)
+    return list(by_priority(poll.snapshot, pool, machines))
 
 
 def in_flight(poll: Poll) -> list[Machine]:
     """Return the machines that are leaving or starting, or that have become unavailable during the repair run."""
-    snapshot, found = poll.snapshot, damage(poll)
-    shrinking = {
-        m.uid for p in snapshot.pools if len(machines := snapshot.machines_in(p)) > p.replicas for m in machines
-    }
+    snapshot = poll.snapshot
+    in_shrinking_pool: set[str] = set()
+    scaled_away: set[str] = set()
+    for pool in snapshot.pools:
+        if len(snapshot.machines_in(pool)) > pool.replicas:
+            in_shrinking_pool.update(machine.uid for machine in snapshot.machines_in(pool))
+        # A MachineSet deletes a Machine only some time after its replicas were lowered.
+        for machine_set in pool.sets:
+            excess = in_excess(snapshot, pool, machine_set, machine_set.replicas)
+            scaled_away.update(machine.uid for machine in excess)
 
-    # A MachineSet deletes a Machine only some time after its replicas were lowered.
-    doomed = {m.uid for p in snapshot.pools for each in p.sets for m in in_excess(snapshot, p, each, each.replicas)}
-
-    def is_awaited(machine: Machine) -> bool:
-        if is_departing(machine) or machine.updating or machine.uid in doomed:
-            return True
-        unwanted = is_empty(poll, machine) and (bool(machine.outdated) or machine.uid in shrinking)
-        return machine.uid not in found and not (unwanted or is_back(machine, poll))
-
-    return list(filter(is_awaited, snapshot.machines))
+    down_at_start = damage(poll)
+    awaited = []
+    for machine in snapshot.machines:
+        if is_departing(machine) or machine.updating or machine.uid in scaled_away:
+            awaited.append(machine)
+        elif is_empty(poll, machine) and (machine.outdated or machine.uid in in_shrinking_pool):
+            continue  # it is to be removed, so its start is not worth waiting for
+        elif machine.uid not in down_at_start and not is_back(machine, poll):
+            awaited.append(machine)
+    return awaited

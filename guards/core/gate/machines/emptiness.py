@@ -16,22 +16,26 @@ def never_booted(poll: Poll) -> frozenset[str]:
 
 
 def never_served(poll: Poll) -> frozenset[str]:
-    """Return the same names in any run."""
+    """Return the names of the workers whose Node has never been Ready, in any kind of run."""
     return poll.once(_never_served)
 
 
 def _never_served(poll: Poll) -> frozenset[str]:
     stored = gate_of(poll.snapshot).records
-    served = {each.successor for each in stored.replacements if each.was_ready}
-    listed = {entry.partition("@")[0] for roster in stored.roster.values() for entry in roster}
+    served = {record.successor for record in stored.replacements if record.was_ready}
+    on_roster: set[str] = set()
+    for roster in stored.roster.values():
+        on_roster.update(entry.partition("@")[0] for entry in roster)
 
-    def is_unused(machine: Machine) -> bool:
+    names = set()
+    for worker in poll.snapshot.machines_of(Scope.WORKERS):
+        if not worker.never_available or worker.name in served:
+            continue
         # A deletion overwrites what the conditions show of the Node. The run has then left it off the roster already.
-        node_never_ran = machine.name not in listed if machine.deleting_since else machine.node_never_ready
-        return machine.never_available and node_never_ran and machine.name not in served
-
-    workers = poll.snapshot.machines_of(Scope.WORKERS)
-    return frozenset(m.name for m in workers if is_unused(m) and _was_observed(poll, m))
+        node_never_ran = worker.name not in on_roster if worker.deleting_since else worker.node_never_ready
+        if node_never_ran and _was_observed(poll, worker):
+            names.add(worker.name)
+    return frozenset(names)
 
 
 def _was_observed(poll: Poll, machine: Machine) -> bool:
@@ -46,5 +50,5 @@ def _was_observed(poll: Poll, machine: Machine) -> bool:
     connected_at = cluster.remote_connection_since if cluster.remote_connection is Ready.TRUE else None
     if connected_at is None or connected_at > machine.created_at:
         return False
-    elders = (m.ready_since for m in poll.snapshot.machines if is_ready(m) and m.ready_since)
-    return any(since + TOGETHER < machine.created_at for since in elders)
+    ready_times = (other.ready_since for other in poll.snapshot.machines if is_ready(other) and other.ready_since)
+    return any(since + TOGETHER < machine.created_at for since in ready_times)

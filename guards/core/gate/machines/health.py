@@ -35,12 +35,11 @@ def is_stable(machine: Machine, poll: Poll) -> bool:
 
 
 def is_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has been unavailable for at least DOWN_AFTER, and not because of
-    an in-place update.
-    """
+    """Return whether the machine has been unavailable for DOWN_AFTER, and not because of an in-place update."""
     if is_hidden(machine) or machine.updating:
         return False
-    if (ended := updated_at(machine)) and age(ended, poll) < AFTER_UPDATE:
+    update_ended_at = updated_at(machine)
+    if update_ended_at and age(update_ended_at, poll) < AFTER_UPDATE:
         return False
     return (not is_ready(machine) or bool(machine.unmet)) and unchanged_for(machine, poll) >= DOWN_AFTER
 
@@ -74,16 +73,22 @@ def never_had_a_node(machine: Machine) -> bool:
 def _node_down_for(machine: Machine, poll: Poll) -> timedelta:
     """Return how long the Node has not been Ready, counting only time in which Cluster API could reach the cluster."""
     cluster = poll.snapshot.cluster
-    known = machine.node and machine.node_ready is not Ready.TRUE and cluster.remote_connection is Ready.TRUE
-    if not known or machine.node_ready_since is None:
+    since = machine.node_ready_since
+    is_node_down = machine.node and machine.node_ready is not Ready.TRUE
+    if not is_node_down or since is None or cluster.remote_connection is not Ready.TRUE:
         return timedelta(0)
-    return age(max(filter(None, (machine.node_ready_since, cluster.remote_connection_since))), poll)
+    if cluster.remote_connection_since:
+        since = max(since, cluster.remote_connection_since)
+    return age(since, poll)
 
 
 def available_since(machine: Machine, pool: Pool | None) -> datetime:
     """Return when an available machine became so, by the API server's clock."""
-    ready, updated = machine.ready_since or machine.created_at, updated_at(machine)
-    return max(ready + pool.min_ready if pool else ready, max(ready, updated) + AFTER_UPDATE if updated else ready)
+    ready_at = machine.ready_since or machine.created_at
+    update_ended_at = updated_at(machine)
+    past_min_ready = ready_at + pool.min_ready if pool else ready_at
+    settled_at = max(ready_at, update_ended_at) + AFTER_UPDATE if update_ended_at else ready_at
+    return max(past_min_ready, settled_at)
 
 
 def changed_at(machine: Machine) -> datetime:
@@ -93,11 +98,15 @@ def changed_at(machine: Machine) -> datetime:
 
 def next_change(poll: Poll) -> timedelta:
     """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
-    machines = poll.snapshot.machines
-    left = [(STABLE_AFTER if is_available(m) else DOWN_AFTER) - unchanged_for(m, poll) for m in machines]
-    left += [AFTER_UPDATE - unchanged_for(m, poll) for m in machines if is_settling(m, poll)]
-    left += [poll.parameters.repair_after - _node_down_for(m, poll) for m in machines if not is_ready(m)]
-    return min((each for each in left if each > timedelta(0)), default=timedelta.max)
+    timers = []
+    for machine in poll.snapshot.machines:
+        threshold = STABLE_AFTER if is_available(machine) else DOWN_AFTER
+        timers.append(threshold - unchanged_for(machine, poll))
+        if is_settling(machine, poll):
+            timers.append(AFTER_UPDATE - unchanged_for(machine, poll))
+        if not is_ready(machine):
+            timers.append(poll.parameters.repair_after - _node_down_for(machine, poll))
+    return min((left for left in timers if left > timedelta(0)), default=timedelta.max)
 
 
 def unchanged_for(machine: Machine, poll: Poll) -> timedelta:

@@ -7,40 +7,46 @@ in Cluster API.
 import math
 from collections.abc import Collection, Iterable
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.parameters import Scope
 
-MARKED, UPDATING, UNHEALTHY, HEALTHY = 80.0, 75.0, 50.0, 20.0
-"""The priorities by which Cluster API picks the Machine to delete from a MachineSet. The highest is deleted first.
-
-MARKED is for a Machine with the `delete-machine` annotation.
-"""
+# The priorities by which Cluster API picks the Machine to delete from a MachineSet. The highest is deleted first.
+MARKED = 80.0  # it has the `delete-machine` annotation
+UPDATING = 75.0
+UNHEALTHY = 50.0
+HEALTHY = 20.0
 SKIPPED = -1.0
+
 TEN_DAYS = 864_000
 MARGIN = 1e-9
 """The largest difference at which two deletion priorities count as equal.
 
 Priorities depend on a machine's age, and the controller computes them at a slightly different time.
 """
-ROUNDING, SATURATED = 1e-13, timedelta(days=380)
-"""The difference within which rounding decides between two priorities by age, and the age from which all are equal."""
+ROUNDING = 1e-13
+"""The difference within which rounding decides between two priorities by age."""
+SATURATED = timedelta(days=380)
+"""The age from which all priorities by age are equal."""
 
 
 def pools_in_order(poll: Poll) -> list[Pool]:
     """Return the pools in rollout order: the control plane, those listed in `workerOrder`, then the rest by name."""
-    named = poll.parameters.worker_order
-    return sorted(
-        poll.snapshot.pools,
-        key=lambda p: (p.scope is Scope.WORKERS, named.index(p.name) if p.name in named else len(named), p.name),
-    )
+    listed = poll.parameters.worker_order
+
+    def sort_key(pool: Pool) -> tuple[bool, int, str]:
+        position = listed.index(pool.name) if pool.name in listed else len(listed)
+        return pool.scope is Scope.WORKERS, position, pool.name
+
+    return sorted(poll.snapshot.pools, key=sort_key)
 
 
 def in_order(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet, in deletion order."""
-    return by_priority(snapshot, pool, (m for m in living(snapshot.machines_in(pool)) if m.outdated))
+    outdated = [machine for machine in living(snapshot.machines_in(pool)) if machine.outdated]
+    return by_priority(snapshot, pool, outdated)
 
 
 def living(machines: Iterable[Machine]) -> list[Machine]:
@@ -52,10 +58,15 @@ def by_priority(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> 
     """Sort machines of one pool so that the one its controller removes next comes first."""
     if pool.removal_order:
         rank = {name: place for place, name in enumerate(pool.removal_order)}
-        return tuple(sorted(machines, key=lambda m: rank.get(m.name, len(rank))))
+        return tuple(sorted(machines, key=lambda machine: rank.get(machine.name, len(rank))))
     if pool.scope is Scope.CONTROL_PLANE:
-        return tuple(sorted(machines, key=lambda m: (not m.goes_first, not m.outdated, m.created_at, m.name)))
-    return tuple(sorted(machines, key=lambda m: (-_priority(snapshot, pool, m), m.name)))
+        return tuple(sorted(machines, key=_control_plane_sort_key))
+    return tuple(sorted(machines, key=lambda machine: (-_priority(snapshot, pool, machine), machine.name)))
+
+
+def _control_plane_sort_key(machine: Machine) -> tuple[bool, bool, datetime, str]:
+    """Sort annotated machines first, then outdated ones, then the oldest."""
+    return not machine.goes_first, not machine.outdated, machine.created_at, machine.name
 
 
 def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine], uids: Collection[str]) -> int:
@@ -63,8 +74,10 @@ def certainly_first(snapshot: Snapshot, pool: Pool, machines: Collection[Machine
 
     A worker counts if its deletion priority is higher than that of every machine in `machines` that is not in `uids`.
     """
-    rest = max((_priority(snapshot, pool, m) for m in machines if m.uid not in uids), default=-math.inf)
-    return sum(_priority(snapshot, pool, m) > rest + MARGIN for m in machines if m.uid in uids)
+    priorities = [_priority(snapshot, pool, machine) for machine in machines if machine.uid in uids]
+    rival_priorities = [_priority(snapshot, pool, machine) for machine in machines if machine.uid not in uids]
+    highest_rival = max(rival_priorities, default=-math.inf)
+    return sum(priority > highest_rival + MARGIN for priority in priorities)
 
 
 def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -> bool:
@@ -75,9 +88,11 @@ def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -
 
 def may_swap(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
     """Return whether two workers are so old that their order by age can change from one minute to the next."""
-    by_age = pool.deletion_order in ("Oldest", "Newest") and one.created_at != other.created_at and not one.goes_first
-    close = abs(_priority(snapshot, pool, one) - _priority(snapshot, pool, other)) < ROUNDING
-    return by_age and close and snapshot.server_time - max(one.created_at, other.created_at) < SATURATED
+    if pool.deletion_order not in ("Oldest", "Newest") or one.created_at == other.created_at or one.goes_first:
+        return False  # their ages do not decide
+    difference = abs(_priority(snapshot, pool, one) - _priority(snapshot, pool, other))
+    younger_age = snapshot.server_time - max(one.created_at, other.created_at)
+    return difference < ROUNDING and younger_age < SATURATED
 
 
 def is_skipped(pool: Pool, machine: Machine) -> bool:
@@ -86,12 +101,12 @@ def is_skipped(pool: Pool, machine: Machine) -> bool:
     It skips a machine that is already updating or has no Node, and picks a healthy one.
     """
     unmovable = bool(machine.updating) or not machine.node
-    return unmovable and any(each.moves for each in pool.sets if each.uid == machine.machine_set)
+    return unmovable and any(machine_set.moves for machine_set in pool.sets if machine_set.uid == machine.machine_set)
 
 
 def _priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> float:
     # Until the new MachineSet exists, it is unknown whether the old ones will move their Machines.
-    undecided = not machine.node and bool(pool.sets) and all(each.outdated for each in pool.sets)
+    undecided = not machine.node and bool(pool.sets) and all(machine_set.outdated for machine_set in pool.sets)
     if undecided or is_skipped(pool, machine):
         return SKIPPED
     if machine.goes_first:

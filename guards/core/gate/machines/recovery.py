@@ -13,11 +13,18 @@ RECOVERED_AFTER = timedelta(minutes=5)
 
 
 def may_be_forgotten(poll: Poll, machine: Machine) -> bool:
-    """A stalled controller keeps reporting Ready, so on a connected cluster the Node must also have a heartbeat."""
-    if (found := poll.snapshot.heartbeats) is None:
-        return has_recovered(poll, machine) and not poll.run_state.connected
-    is_current = not (found.error or found.is_outdated(poll.now))
-    return has_recovered(poll, machine) and is_current and found.pulse(machine.node) is Pulse.FRESH
+    """Return whether the machine can be dropped from the record of last copies.
+
+    A stalled controller keeps reporting Ready, so on a connected cluster the Node must also have a heartbeat.
+    """
+    if not has_recovered(poll, machine):
+        return False
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats is None:
+        return not poll.run_state.connected
+    if heartbeats.error or heartbeats.is_outdated(poll.now):
+        return False
+    return heartbeats.pulse(machine.node) is Pulse.FRESH
 
 
 def has_recovered(poll: Poll, machine: Machine) -> bool:
@@ -37,5 +44,8 @@ def _seen_unchanged_for(poll: Poll, machine: Machine) -> timedelta:
     cluster = poll.snapshot.cluster
     if cluster.paused or machine.paused or machine.shows_pause or cluster.remote_connection is Ready.FALSE:
         return timedelta(0)
-    changes = filter(None, (cluster.remote_connection_since, machine.requirements_since))
-    return min((unchanged_for(machine, poll), *(age(each, poll) for each in changes)))
+    ages = [unchanged_for(machine, poll)]
+    for changed_at in (cluster.remote_connection_since, machine.requirements_since):
+        if changed_at:
+            ages.append(age(changed_at, poll))
+    return min(ages)

@@ -5,34 +5,64 @@ another version of Cluster API asks for more, the permit stays unused.
 Source: machinedeployment_rollout_rollingupdate.go in Cluster API 1.14, with maxSurge 0 and maxUnavailable 1.
 """
 
+from dataclasses import dataclass
+
 from guards.core.gate.machines.accounting import members
 from guards.core.gate.machines.order import living
 from guards.core.model import MachineSet, Pool, Ready, Snapshot
 
 
+@dataclass(slots=True)
+class _SetCounts:
+    """The numbers that the controller keeps for one MachineSet."""
+
+    uid: str
+    replicas: int
+    machines: int
+    available: int
+    scale_down: int = 0
+
+    @property
+    def is_degraded(self) -> bool:
+        return self.available < self.machines
+
+
 def requested(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
     """Return by how many replicas the controller asks to lower each old MachineSet, by UID. Others are left out."""
-    machines = {each.uid: living(members(snapshot, pool, each)) for each in pool.sets}
-    available = {uid: sum(m.available is Ready.TRUE for m in own) for uid, own in machines.items()}
-    old, current = ([each for each in pool.sets if each.outdated is outdated] for outdated in (True, False))
-    minimum = max(pool.replicas - 1, 0)
-    allowance = sum(each.replicas for each in old) + sum(min(e.replicas, available[e.uid]) for e in current) - minimum
-    spare, found = sum(available.values()) - minimum, dict.fromkeys((each.uid for each in old), 0)
-    for only_unavailable in (True, False):
-        for each in old:
-            left = each.replicas - found[each.uid]
-            count = max(0, min(allowance, left - available[each.uid] if only_unavailable else left))
-            if available[each.uid]:  # it cannot choose the machine, so it assumes that an available one goes
-                unfilled = max(0, left - len(machines[each.uid]))
-                count = min(count, max(spare, 0) + unfilled)
-                spare -= min(available[each.uid], max(count - unfilled, 0))
-            allowance -= count
-            found[each.uid] += count
-
-    def is_degraded(machine_set: MachineSet) -> bool:
-        return available[machine_set.uid] < len(machines[machine_set.uid])
+    old_sets = [_count(snapshot, pool, machine_set) for machine_set in pool.sets if machine_set.outdated]
+    current_sets = [_count(snapshot, pool, machine_set) for machine_set in pool.sets if not machine_set.outdated]
+    _plan_scale_downs(old_sets, current_sets, min_available=max(pool.replicas - 1, 0))
+    scale_downs = {old.uid: old.scale_down for old in old_sets if old.scale_down}
 
     # If nothing else moves, it takes one machine of the oldest degraded set, unless the current one is degraded too.
-    if not any(found.values()) and not any(map(is_degraded, current)):
-        return {each.uid: 1 for each in list(filter(is_degraded, old))[:1]}
-    return {uid: count for uid, count in found.items() if count}
+    if not scale_downs and not any(current.is_degraded for current in current_sets):
+        for old in old_sets:
+            if old.is_degraded:
+                return {old.uid: 1}
+    return scale_downs
+
+
+def _count(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> _SetCounts:
+    machines = living(members(snapshot, pool, machine_set))
+    available = sum(machine.available is Ready.TRUE for machine in machines)
+    return _SetCounts(machine_set.uid, machine_set.replicas, len(machines), available)
+
+
+def _plan_scale_downs(old_sets: list[_SetCounts], current_sets: list[_SetCounts], min_available: int) -> None:
+    """Set `scale_down` of the old MachineSets in two passes: their unavailable replicas first, and then any."""
+    old_replicas = sum(old.replicas for old in old_sets)
+    current_available = sum(min(current.replicas, current.available) for current in current_sets)
+    spare_replicas = old_replicas + current_available - min_available
+    spare_available = sum(counts.available for counts in old_sets + current_sets) - min_available
+
+    for only_unavailable in (True, False):
+        for old in old_sets:
+            replicas = old.replicas - old.scale_down
+            removable = replicas - old.available if only_unavailable else replicas
+            count = max(0, min(spare_replicas, removable))
+            if old.available:  # the controller cannot choose the machine, so it assumes that an available one goes
+                unfilled = max(0, replicas - old.machines)
+                count = min(count, max(spare_available, 0) + unfilled)
+                spare_available -= min(old.available, max(count - unfilled, 0))
+            spare_replicas -= count
+            old.scale_down += count

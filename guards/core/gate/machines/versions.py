@@ -21,12 +21,13 @@ def numbers(version: str) -> list[int]:
 
 def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether Cluster API creates no machine for this MachineDeployment until the control plane is upgraded."""
-    return heeds_control_plane(workers) and any(
-        numbers(machine.version) < numbers(pool.version)
-        for pool in snapshot.pools_of(Scope.CONTROL_PLANE)
-        for machine in snapshot.machines_in(pool)
-        if machine.version
-    )
+    if not heeds_control_plane(workers):
+        return False
+    for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
+        for machine in snapshot.machines_in(control_plane):
+            if machine.version and numbers(machine.version) < numbers(control_plane.version):
+                return True
+    return False
 
 
 def heeds_control_plane(workers: Pool) -> bool:
@@ -37,29 +38,30 @@ def heeds_control_plane(workers: Pool) -> bool:
 def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether this pool's version suits every API server of a control plane that is being upgraded."""
     wanted = numbers(workers.version)[:2]
-    for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
+    for control_plane in snapshot.pools_of(Scope.CONTROL_PLANE):
+        if never_created(workers, control_plane):
+            return False
         # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
-        if never_created(workers, pool) or any(numbers(m.version)[:2] < wanted for m in snapshot.machines_in(pool)):
+        if any(numbers(machine.version)[:2] < wanted for machine in snapshot.machines_in(control_plane)):
             return False
     return bool(wanted)
 
 
 def awaits_version(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether the topology controller has yet to give this MachineDeployment the control plane's version."""
-    versions = {each.version for each in snapshot.pools_of(Scope.CONTROL_PLANE)}
+    versions = {pool.version for pool in snapshot.pools_of(Scope.CONTROL_PLANE)}
     return workers.scope is Scope.WORKERS and bool(workers.pending) and workers.version not in versions
 
 
 def never_created(workers: Pool, control_plane: Pool) -> str | None:
-    """Return the version skew with the control plane that stops Cluster API from ever creating
-    these workers, or None.
-    """
+    """Return the version skew that stops Cluster API from ever creating these workers, or None."""
     return skew(workers, control_plane.version, str(control_plane))
 
 
 def skew(workers: Pool, version: str, control_plane: str) -> str | None:
     """Return why the workers' version violates the version skew policy if the control plane runs `version`, or None."""
-    wanted, served = numbers(workers.version)[:2], numbers(version)[:2]
+    wanted = numbers(workers.version)[:2]
+    served = numbers(version)[:2]
     if not wanted or not served:
         return None
     if workers.joins_with_kubeadm and wanted != served and not _skips(workers, "KubeadmVersionSkew"):
