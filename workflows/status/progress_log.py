@@ -10,11 +10,14 @@ from guards.shared.text import printable
 from workflows.live.document import MachineStatus, Status
 from workflows.live.insight import Insight, Level
 from workflows.live.progress import AT_REST, Delay, Phase
+from workflows.live.unsupervised import ENDING
 
 GRACE = timedelta(seconds=30)
 """How long a notice must last before it is printed. A run resolves most sooner, or fails and reports them itself."""
 LONG_DRAIN = timedelta(seconds=60)
 """How long a drain must last before its cause is printed. A pod has 30 s to terminate by default."""
+LONG_ENDING = timedelta(minutes=5)
+"""The grace once a step has failed. Argo still runs the exit handler, and the run's result then has the cause."""
 _OF_ANY_ROLLOUT = ("next", "order", "budget", "replacement", "version-skew")
 """The rules that only mean that machines take turns."""
 _STARTING = (Phase.INSTALLING, Phase.BOOTING, Phase.NOT_READY, Phase.SETTLING)
@@ -105,11 +108,13 @@ def _waits(status: Status) -> Iterator[tuple[object, _Wait]]:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", 1_000)
             describe = f"kubectl -n {status.namespace} describe {MACHINES} {machine.name}"
             yield machine.name, _Wait(Entry(text, (describe,)), LONG_DRAIN)
+    is_ending = any(notice.key == ENDING for notice in status.insights)
+    usual_grace = LONG_ENDING if is_ending else GRACE
     for notice in status.insights:
         is_problem = notice.level is not Level.INFO
         if is_problem or not _is_expected(notice):
             key = notice.level, notice.rule, notice.machine, notice.key or notice.headline or notice.what
-            grace = timedelta(0) if notice.rule == "quorum" and notice.level is Level.ERROR else GRACE
+            grace = timedelta(0) if notice.rule == "quorum" and notice.level is Level.ERROR else usual_grace
             yield key, _Wait(_entry(status, notice), grace, counts=is_problem or not is_busy)
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from guards.shared.sentences import UNLIMITED
 from guards.shared.text import printable
 from workflows.live.screen import COMMAND, Styled, screen
+from workflows.live.unsupervised import for_watch
 from workflows.status.follow import changes
 from workflows.status.progress_log import ProgressLog
 from workflows.terminal.layout import continued
@@ -38,6 +39,17 @@ def shown(console: "Console", *, wide: bool = False) -> "Iterator[Callable[[Stat
 
     The log has the machines and the waits that last, or with `wide` every change.
     """
+    with _display(console, wide) as display:
+        yield lambda status: display(_for_watch(status))
+
+
+def _for_watch(status: "Status") -> "Status":
+    notices = tuple(for_watch(notice) for notice in status.insights)
+    return status.model_copy(update={"insights": notices})
+
+
+@contextmanager
+def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], None]]":
     if _is_redrawn(console):
         from rich.live import Live
 

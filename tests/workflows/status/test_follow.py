@@ -1,17 +1,22 @@
 """Following a run to its end, regardless of how it was started, prints every change once."""
 
 from datetime import timedelta
+from io import StringIO
 
 import pytest
+from rich.console import Console
 
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden
+from guards.simulator import faults
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, node, put, reader, run, world
 from workflows.live.document import Status, document
 from workflows.status.follow import changes, follow
+from workflows.status.watching import followed
+from workflows.terminal.console import Stream
 
 ROLLED = run("Succeeded", node("workers", "Succeeded", summary="3 of 3 are up to date"), node("report", "Succeeded"))
 BREACH = run("Failed", node("report", "Failed", "main: Error (exit code 3): w-1 and w-2 are down"))
@@ -113,3 +118,52 @@ def test_follow_mode_prints_one_notice_that_it_is_waiting_for_a_run_if_none_is_a
     seen: list[None] = []
     follow(reader(simulation), lambda _: None, timedelta(seconds=30), idle=lambda: seen.append(None))
     assert len(seen) == notices
+
+
+FAILURE = "w-1 and w-2 are down"
+ENDING = run("Running", node("workers", "Failed", f"main: Error (exit code 3): {FAILURE}"))
+
+
+def watch_until(seconds: int, workflow: dict[str, object], *down: str, form: Stream = Stream.TABLE) -> tuple[str, str]:
+    """Return the progress and the last lines that `watch` prints if the Workflow takes this long to fail."""
+    simulation = world("converged")
+    for machine in down:
+        faults.power_loss(simulation, machine)
+    simulation.advance(120)
+    put(simulation, workflow)
+    simulation.at(simulation.engine.seconds + seconds, lambda: end(simulation, BREACH))
+    progress = StringIO()
+    _, last_lines = followed(simulation, reader(simulation), Console(file=progress), form=form)
+    return progress.getvalue(), "\n".join(last_lines)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("down", [(), ("homelab-workers-1", "homelab-workers-2")])
+def test_log_is_the_same_if_argo_is_slow_to_end_a_failed_run(down: tuple[str, ...]) -> None:
+    output = watch_until(90, ENDING, *down)
+    assert output == watch_until(5, ENDING, *down)
+    assert "".join(output).count(FAILURE) == 1
+
+
+@pytest.mark.thorough
+def test_long_ending_is_logged_without_the_failure() -> None:
+    progress, _ = watch_until(400, ENDING)
+    assert progress.count("is ending") == 1
+    assert FAILURE not in progress
+
+
+@pytest.mark.thorough
+def test_lost_quorum_is_logged_at_once_while_the_run_ends() -> None:
+    progress, _ = watch_until(5, ENDING, "homelab-cp-1", "homelab-cp-2")
+    assert "[quorum]" in progress
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("form", [Stream.TABLE, Stream.WIDE])
+def test_watch_does_not_advise_watch_after_a_lost_pod(form: Stream) -> None:
+    workflow = run("Running")
+    retry = node("workers", "Running") | {"type": "Retry"}
+    workflow["status"]["nodes"] = {"retry": retry, "pod": node("workers", "Error")}
+    progress, _ = watch_until(90, workflow, form=form)
+    assert "has lost the pod" in progress
+    assert "capi-rollout watch" not in progress
