@@ -55,19 +55,21 @@ def report(
     from workflows.report.remains import NothingLeft, remains
     from workflows.report.text import lines
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
         try:
-            left = remains(reader(client, where), run or "")
+            run_data = remains(reader(client, target), run or "")
         except NothingLeft as error:
             raise Problem(Exit.REFUSED, str(error)) from error
         # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
-        with_log = output is Form.TEXT or everything
-        found = compose(left, hook_log(client, left.now.namespace, read_run(left.workflow)) if with_log else None)
+        log = None
+        if output is Form.TEXT or everything:
+            log = hook_log(client, run_data.now.namespace, read_run(run_data.workflow))
+        document = compose(run_data, log)
     if output is Form.JSON:
-        return emit(found.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
+        return emit(document.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
     if output is Form.HTML:
-        return typer.echo(page(found, everything=everything), nl=False)
+        return typer.echo(page(document, everything=everything), nl=False)
     if output is Form.MARKDOWN:
-        return typer.echo("\n".join(markdown(found, everything=everything)))
-    return typer.echo(as_typed("\n".join(lines(found, columns(), everything=everything))))
+        return typer.echo("\n".join(markdown(document, everything=everything)))
+    return typer.echo(as_typed("\n".join(lines(document, columns(), everything=everything))))

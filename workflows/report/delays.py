@@ -6,6 +6,7 @@ A hold during a replacement costs nothing, because the next machine could not ha
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise
+from typing import NamedTuple
 
 from guards.core.history import Event, PermitChanged, ReplacementChanged, Reported, State
 from guards.core.verdict import Finding
@@ -28,6 +29,13 @@ UNEXPLAINED = Finding("", "the run recorded no reason")
 Period = tuple[datetime, datetime]
 
 
+class _Reason(NamedTuple):
+    """What held the rollout from a point in time until the next reason."""
+
+    since: datetime
+    finding: Finding
+
+
 def delays(
     events: Sequence[Event], slots: Iterable[Slot], run: Period, *, queued: Sequence[Delay], hooks: Sequence[Delay]
 ) -> tuple[Delay, ...]:
@@ -35,14 +43,24 @@ def delays(
 
     `queued` and `hooks` are the periods in which the run waited for the fleet's semaphore, and in which hooks ran.
     """
-    found, reasons = list(queued), _reasons(events)
-    for since, until in _gaps([*_replacing(slots), *((each.since, each.until) for each in queued)], *run):
-        found += _attributed(since, until, reasons, hooks)
-    costly = [each for each in found if each.time >= (AT_THE_END if each.until == run[1] else NOTICEABLE)]
-    return tuple(sorted(costly, key=lambda each: each.since))
+    began, ended = run
+    reasons = _reasons(events)
+    explained = list(_replacement_periods(slots))
+    explained += [(delay.since, delay.until) for delay in queued]
+
+    waits = list(queued)
+    for since, until in _gaps(explained, began, ended):
+        waits += _split_by_rule(since, until, reasons, hooks)
+
+    costly = []
+    for wait in waits:
+        threshold = AT_THE_END if wait.until == ended else NOTICEABLE
+        if wait.time >= threshold:
+            costly.append(wait)
+    return tuple(sorted(costly, key=lambda wait: wait.since))
 
 
-def _replacing(slots: Iterable[Slot]) -> Iterator[Period]:
+def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
     for slot in slots:
         # A machine that is updated in place comes back. One that stays down must not hide the waits that it causes.
         came_back = slot.is_ready and slot.was == slot.now
@@ -52,58 +70,76 @@ def _replacing(slots: Iterable[Slot]) -> Iterator[Period]:
 
 
 def _gaps(periods: Iterable[Period], began: datetime, ended: datetime) -> Iterator[Period]:
-    free = began
+    covered_until = began
     for since, until in sorted([*periods, (ended, ended)]):
-        if since > free:
-            yield free, since
-        free = max(free, until)
+        if since > covered_until:
+            yield covered_until, since
+        covered_until = max(covered_until, until)
 
 
-def _reasons(events: Iterable[Event]) -> list[tuple[datetime, Finding]]:
+def _reasons(events: Iterable[Event]) -> list[_Reason]:
     """Return what held the rollout from each time on. Of several holds, it is the one that began last.
 
     A run logs when a hold begins, but not when it ends. So a hold lasts until a machine may go, and a soak time until
     its replacement closes.
     """
-    found = []
+    reasons = []
     holds: list[Reported] = []
-    otherwise = UNEXPLAINED
+    fallback = UNEXPLAINED
     for event in events:
         if isinstance(event, ReplacementChanged):
-            holds = [each for each in holds if not event.open and each.rule != "soak"]
+            holds = [hold for hold in holds if not event.open and hold.rule != "soak"]
         elif not isinstance(event, Reported | PermitChanged):
             continue
         elif event.finding.rule in PROGRESS:
-            holds, otherwise = [each for each in holds if each.at == event.at], event.finding
+            holds = [hold for hold in holds if hold.at == event.at]  # those of the same poll still apply
+            fallback = event.finding
         elif event.finding.rule in IN_TURN:
             # The workers wait for the control plane all the time, which says nothing once that has a reason of its own.
-            if event.finding.rule != "order" or otherwise is UNEXPLAINED:
-                otherwise = event.finding
+            if event.finding.rule != "order" or fallback is UNEXPLAINED:
+                fallback = event.finding
         elif isinstance(event, Reported) and event.rule in HOLDS:
             holds.append(event)
-        found.append((event.at, holds[-1].finding if holds else otherwise))
-    return found
+        reasons.append(_Reason(event.at, holds[-1].finding if holds else fallback))
+    return reasons
 
 
-def _attributed(
-    since: datetime, until: datetime, reasons: Sequence[tuple[datetime, Finding]], hooks: Sequence[Delay]
-) -> list[Delay]:
+def _split_by_rule(since: datetime, until: datetime, reasons: Sequence[_Reason], hooks: Sequence[Delay]) -> list[Delay]:
     """Split a period without a replacement into one Delay for each consecutive rule."""
-    changes = {at for at, _ in reasons} | {at for hook in hooks for at in (hook.since, hook.until)}
-    found: list[Delay] = []
-    for start, end in pairwise([since, *sorted(at for at in changes if since < at < until), until]):
-        reason = next((reason for at, reason in reversed(reasons) if at <= start), UNEXPLAINED)
-        rule, what = str(reason.rule), _gist(reason)
-        if running := next((hook for hook in hooks if hook.since <= start < hook.until), None):
-            rule, what = running.rule, running.what
-        if found and found[-1].rule in PROGRESS and rule in UNUSED:
-            start = found.pop().since  # a run reports an unused permit only after a while
-        elif found and found[-1].rule == rule and not (running and running.since == start):
-            start, what = found[-1].since, found.pop().what
-        found.append(Delay(since=start, until=end, rule=rule, what=what))
-    return found
+    changes = {reason.since for reason in reasons}
+    for hook in hooks:
+        changes.update((hook.since, hook.until))
+    boundaries = sorted(at for at in changes if since < at < until)
+
+    parts: list[Delay] = []
+    for start, end in pairwise([since, *boundaries, until]):
+        running_hook = next((hook for hook in hooks if hook.since <= start < hook.until), None)
+        if running_hook:
+            rule = running_hook.rule
+            description = running_hook.what
+        else:
+            finding = _finding_at(start, reasons)
+            rule = str(finding.rule)
+            description = _gist(finding)
+
+        is_new_hook = running_hook is not None and running_hook.since == start
+        if parts and parts[-1].rule in PROGRESS and rule in UNUSED:
+            start = parts.pop().since  # a run reports an unused permit only after a while
+        elif parts and parts[-1].rule == rule and not is_new_hook:
+            previous = parts.pop()
+            start = previous.since
+            description = previous.what
+        parts.append(Delay(since=start, until=end, rule=rule, what=description))
+    return parts
 
 
-def _gist(reason: Finding) -> str:
+def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:
+    for reason in reversed(reasons):
+        if reason.since <= instant:
+            return reason.finding
+    return UNEXPLAINED
+
+
+def _gist(finding: Finding) -> str:
     """Return a finding's first clause. The advice that follows it is out of date."""
-    return ": ".join(filter(None, (reason.subject, *clauses(reason.text)[:1])))
+    return ": ".join(filter(None, (finding.subject, *clauses(finding.text)[:1])))

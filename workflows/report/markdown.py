@@ -7,37 +7,58 @@ from collections.abc import Iterator, Sequence
 from guards.shared.text import printable
 from workflows.live.screen import about
 from workflows.report import summary
-from workflows.report.record import Report
+from workflows.report.record import Report, Slot
 
-SIGNS = re.compile(r"([\\`*_\[\]<>|#])")
+SPECIAL_CHARACTERS = re.compile(r"([\\`*_\[\]<>|#])")
 """The characters that must be escaped in Markdown."""
 
 
 def markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
-    cluster = f"{_escaped(report.namespace)}/{_escaped(report.cluster)}"
+    """Yield the lines of the report."""
+    cluster = f"{_escape(report.namespace)}/{_escape(report.cluster)}"
     yield f"## {cluster}: {summary.mark(report)} {summary.outcome(report)}"
-    yield from ("", _escaped(summary.verdict(report)), "")
-    yield f"Run `{report.run.name}`, {summary.started(report)}. {summary.when(report)}."
-    if log := summary.log(report):
-        yield from ("", _escaped(log[0]), "", *(f"    {line}" for line in log[1:]))  # an indented code block
+    for block in _blocks(report, everything=everything):
+        yield ""
+        yield from block
+
+
+def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
+    yield [_escape(summary.verdict(report))]
+    yield [f"Run `{report.run.name}`, {summary.started(report)}. {summary.when(report)}."]
+
+    log = summary.log(report)
+    if log:
+        heading, *lines = log
+        yield [_escape(heading)]
+        yield [f"    {line}" for line in lines]  # an indented code block
+
     for advice in summary.advice(report, everything=everything):
-        yield from ("", _escaped(advice.sentence))
+        yield [_escape(advice.sentence)]
         if advice.commands:
-            yield from ("", "```sh", *advice.commands, "```")
-    if slots := summary.machines(report, everything=everything):
-        yield from ("", *_rows([tuple(map(str.capitalize, summary.HEADING)), *map(summary.cells, slots)]))
+            yield ["```sh", *advice.commands, "```"]
+
+    slots = summary.machines(report, everything=everything)
+    if slots:
+        yield _table(slots)
+
     events = summary.events(report) if everything else summary.notices(report)
-    items = [f"Waited {about(each.time)} {each.text}" for each in summary.waits(report)]
-    items += [f"{summary.clock(each.at)} {each.what}" for each in events]
-    items += [f"Missing data: {each}" for each in report.missing]
-    if items:
-        yield from ("", *(f"- {_escaped(each)}" for each in items))
+    bullets = [f"Waited {about(wait.time)} {wait.text}" for wait in summary.waits(report)]
+    bullets += [f"{summary.clock(event.at)} {event.what}" for event in events]
+    bullets += [f"Missing data: {gap}" for gap in report.missing]
+    if bullets:
+        yield [f"- {_escape(bullet)}" for bullet in bullets]
 
 
-def _rows(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
-    heading, *rest = (f"| {' | '.join(map(_escaped, row))} |" for row in rows)
-    yield from (heading, f"|{'---|' * len(rows[0])}", *rest)
+def _table(slots: Sequence[Slot]) -> list[str]:
+    heading = _row([name.capitalize() for name in summary.HEADING])
+    separator = "|" + "---|" * len(summary.HEADING)
+    rows = [_row(summary.cells(slot)) for slot in slots]
+    return [heading, separator, *rows]
 
 
-def _escaped(text: str) -> str:
-    return SIGNS.sub(r"\\\1", printable(text, sys.maxsize))
+def _row(cells: Sequence[str]) -> str:
+    return "| " + " | ".join(_escape(cell) for cell in cells) + " |"
+
+
+def _escape(text: str) -> str:
+    return SPECIAL_CHARACTERS.sub(r"\\\1", printable(text, sys.maxsize))

@@ -44,14 +44,16 @@ def _head(report: Report, *, everything: bool) -> Iterator[str]:
     yield f'<p class="{kind}">{summary.mark(report)} {escape(summary.outcome(report))}</p>'
     yield f"<p>{escape(summary.verdict(report))}</p>"
     if log := summary.log(report):
-        yield f'<p class="advice">{escape(log[0])}</p>'
-        if log[1:]:
-            yield _preformatted(line.lstrip() for line in log[1:])
-    for each in summary.advice(report, everything=everything):
-        yield f'<p class="advice">{escape(each.sentence)}</p>'
-        if each.commands:
-            yield _commands(each.commands)
-    yield f'<dl class="facts">{"".join(_fact(*fact) for fact in _facts(report))}</dl>'
+        heading, *lines = log
+        yield f'<p class="advice">{escape(heading)}</p>'
+        if lines:
+            yield _preformatted(line.lstrip() for line in lines)
+    for advice in summary.advice(report, everything=everything):
+        yield f'<p class="advice">{escape(advice.sentence)}</p>'
+        if advice.commands:
+            yield _commands(advice.commands)
+    facts = "".join(_fact(name, value) for name, value in _facts(report))
+    yield f'<dl class="facts">{facts}</dl>'
 
 
 def _fact(name: str, value: str) -> str:
@@ -76,22 +78,25 @@ def _timeline(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
         yield drawing(report, slots, waits)
     if waits:
         yield "<h2>Waits that cost time</h2>"
-        yield _list((about(each.time), each.text) for each in waits)
+        yield _list((about(wait.time), wait.text) for wait in waits)
 
 
 def _notices(report: Report) -> Iterator[str]:
     notices = summary.notices(report)
     if notices or report.missing:
         yield "<h2>Notices</h2>"
-        yield _list((summary.clock(each.at), each.what) for each in notices)
-        yield from (f'<p class="quiet">Missing data: {escape(each)}</p>' for each in report.missing)
+        yield _list((summary.clock(notice.at), notice.what) for notice in notices)
+        for gap in report.missing:
+            yield f'<p class="quiet">Missing data: {escape(gap)}</p>'
 
 
 def _machines(slots: Sequence[Slot]) -> Iterator[str]:
     if not slots:
         return
-    names = [each.capitalize() for each in summary.HEADING]
-    yield f"<h2>Machines</h2>\n<table><thead><tr>{''.join(f'<th>{name}</th>' for name in names)}</tr></thead>"
+    names = [name.capitalize() for name in summary.HEADING]
+    heading = "".join(f"<th>{name}</th>" for name in names)
+    yield "<h2>Machines</h2>"
+    yield f"<table><thead><tr>{heading}</tr></thead>"
     for slot in slots:
         cells = zip(names, summary.cells(slot), strict=True)
         yield "<tr>" + "".join(f'<td data-heading="{name}">{escape(text)}</td>' for name, text in cells) + "</tr>"
@@ -101,7 +106,7 @@ def _machines(slots: Sequence[Slot]) -> Iterator[str]:
 def _events(events: Sequence[Mark], *, unfolded: bool) -> Iterator[str]:
     if events:
         yield f"<details{' open' if unfolded else ''}><summary>All events ({len(events)})</summary>"
-        yield _list((summary.clock(each.at), each.what) for each in events) + "</details>"
+        yield _list((summary.clock(event.at), event.what) for event in events) + "</details>"
 
 
 def _log(lines: tuple[Line, ...]) -> Iterator[str]:
@@ -116,9 +121,12 @@ def _list(items: Iterable[tuple[str, str]]) -> str:
 
 def _commands(commands: Iterable[str]) -> str:
     """Return commands that a narrow page wraps between their words, and not after the hyphens of a flag."""
-    rows = (" ".join(f"<span>{escape(word)}</span>" for word in command.split(" ")) for command in commands)
-    return f"<pre>{chr(10).join(rows)}</pre>"
+    rows = []
+    for command in commands:
+        words = [f"<span>{escape(word)}</span>" for word in command.split(" ")]
+        rows.append(" ".join(words))
+    return "<pre>" + "\n".join(rows) + "</pre>"
 
 
 def _preformatted(lines: Iterable[str]) -> str:
-    return f"<pre>{escape(chr(10).join(lines))}</pre>"
+    return "<pre>" + escape("\n".join(lines)) + "</pre>"

@@ -56,9 +56,7 @@ class Slot(Document):
 
     @property
     def now(self) -> str:
-        """The name of the latest machine in this position of the pool: the last replacement, or the original machine
-        (`was`) if there was none.
-        """
+        """The name of the latest Machine of this replica. It equals `was` if the machine was not replaced."""
         return self.spans[-1].machine
 
     @property

@@ -21,7 +21,7 @@ class NothingLeft(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Warned:
+class WarningEvent:
     """A Kubernetes Event of type Warning that was reported by a controller, not by this tool."""
 
     at: datetime
@@ -32,10 +32,12 @@ class Warned:
 
 @dataclass(frozen=True, slots=True)
 class Remains:
+    """What the management cluster still holds about a finished run."""
+
     workflow: Object
     now: Situation
     """The Cluster's current state, including its Lease."""
-    events: tuple[Warned, ...]
+    events: tuple[WarningEvent, ...]
     unread: tuple[str, ...]
     """The data that could not be read, each with the reason."""
 
@@ -45,36 +47,41 @@ def remains(reader: Reader, name: str = "") -> Remains:
 
     Raises NothingLeft or the errors of guards.kube.errors.
     """
-    now = reader.poll()
+    situation = reader.poll()
     runs = reader.cluster.list(WORKFLOW, reader.namespace, labels_of(reader.parameters), read_run)
-    run = _wanted(runs, name)
+    run = _select_run(runs, name)
     if run is None:
-        what = f"no run {name} found" if name else "no finished run found"
-        whose = f"for {reader.parameters.cluster_name}; Argo deletes runs after a week"
-        raise NothingLeft(f"{what} {whose}. {remembered(now.lease_state, name, now.record)}Next: capi-rollout runs")
+        problem = f"no run {name} found" if name else "no finished run found"
+        stored_result = remembered(situation.lease_state, name, situation.record)
+        raise NothingLeft(
+            f"{problem} for {reader.parameters.cluster_name}; Argo deletes runs after a week. "
+            f"{stored_result}Next: capi-rollout runs"
+        )
     if run.live:
         raise NothingLeft(f"run {run.name} has not finished. Next: capi-rollout watch")
-    events, unread = _events(reader)
-    return Remains(reader.cluster.get(WORKFLOW, reader.namespace, run.name), now, events, (*now.unread, *unread))
+    events, unread = _read_warnings(reader)
+    workflow = reader.cluster.get(WORKFLOW, reader.namespace, run.name)
+    return Remains(workflow, situation, events, (*situation.unread, *unread))
 
 
-def _wanted(runs: list[Run], name: str) -> Run | None:
-    found = [run for run in runs if (run.name == name if name else not run.live)]
-    return latest(found)
+def _select_run(runs: list[Run], name: str) -> Run | None:
+    if name:
+        return latest([run for run in runs if run.name == name])
+    return latest([run for run in runs if not run.live])
 
 
-def _events(reader: Reader) -> tuple[tuple[Warned, ...], tuple[str, ...]]:
+def _read_warnings(reader: Reader) -> tuple[tuple[WarningEvent, ...], tuple[str, ...]]:
     """Return the namespace's Warning Events, except this tool's own, and an error message if they could not be read."""
     try:
-        found = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _warning)
+        warnings = reader.cluster.list(EVENT, reader.parameters.cluster_namespace, "", _parse_warning)
     except (Forbidden, Malformed) as error:
         return (), (f"Events: {error}",)
-    return tuple(event for event in found if event is not None), ()
+    return tuple(event for event in warnings if event is not None), ()
 
 
-def _warning(event: Object) -> Warned | None:
+def _parse_warning(event: Object) -> WarningEvent | None:
     """Parse an Event. Return None unless it is a Warning from another controller."""
     if text(event, "type") != "Warning" or text(event, "reportingController") == REPORTER:
         return None
     at = instant(event, "eventTime") or instant(event, "deprecatedFirstTimestamp") or created(event)
-    return Warned(at, text(event, "regarding", "name"), f"{text(event, 'reason')}: {text(event, 'note')}")
+    return WarningEvent(at, text(event, "regarding", "name"), f"{text(event, 'reason')}: {text(event, 'note')}")

@@ -1,6 +1,4 @@
-"""Reconstruction of when each machine replacement in a run began and finished, from the run's events and the records in
-the RolloutPermit.
-"""
+"""Reconstruct when each replacement began and finished, from the run's events and the RolloutPermit's records."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -12,45 +10,61 @@ from workflows.report.record import Replacement
 
 
 def replacements(past: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
-    """Return the run's machine replacements, in the order of its event log. Those inherited from an earlier run and
-    missing from the log come last.
+    """Return the run's machine replacements, in the order of its event log.
 
-    A replacement whose end was not logged is marked as unfinished if the RolloutPermit still lists it. It is also
-    marked if the run failed and its log has no gaps.
+    Those that were inherited from an earlier run and are missing from the log come last.
     """
-    found = _of_events(each for each in past.events if isinstance(each, ReplacementChanged))
-    still_open = {each.name: each for each in stored.replacements if each.departed_at and each.opened_at <= ended}
-    unclosed = {each.name for each in found if each.closed_at is None}
-    found += [
-        Replacement(name=r.name, pool=r.pool, cause=r.cause, successor=r.successor, opened_at=None, closed_at=None)
-        for r in still_open.values()
-        if r.name not in unclosed
-    ]
+    entries = _pair_events(event for event in past.events if isinstance(event, ReplacementChanged))
+    open_in_log = {entry.name for entry in entries if entry.closed_at is None}
 
-    def is_left_open(each: Replacement) -> bool:
-        return each.closed_at is None and (each.name in still_open or (failed and not past.missing))
+    open_records = {}
+    for record in stored.replacements:
+        if record.departed_at and record.opened_at <= ended:
+            open_records[record.name] = record
+    for record in open_records.values():
+        if record.name not in open_in_log:
+            inherited = Replacement(
+                name=record.name,
+                pool=record.pool,
+                cause=record.cause,
+                successor=record.successor,
+                opened_at=None,
+                closed_at=None,
+            )
+            entries.append(inherited)
 
-    return tuple(each.model_copy(update={"left_open": is_left_open(each)}) for each in found)
+    # A later run may have closed the record since. Then only a log without gaps proves that this run did not.
+    log_is_proof = failed and not past.missing
+    marked = []
+    for entry in entries:
+        left_open = entry.closed_at is None and (entry.name in open_records or log_is_proof)
+        marked.append(entry.model_copy(update={"left_open": left_open}))
+    return tuple(marked)
 
 
-def _of_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
+def _pair_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
     """Pair the start and finish events of machine replacements into Replacement entries.
 
     A Machine updated in place twice gets two entries of the same name.
     """
-    found: list[Replacement] = []
+    entries: list[Replacement] = []
     for event in events:
-        opening = next((each for each in found if each.name == event.name and each.closed_at is None), None)
+        unfinished = next((entry for entry in entries if entry.name == event.name and entry.closed_at is None), None)
+        opened_at = None
+        if event.open:
+            opened_at = event.at
+        elif unfinished:
+            opened_at = unfinished.opened_at
         entry = Replacement(
             name=event.name,
             pool=event.pool,
             cause=event.cause,
             successor=event.successor,
-            opened_at=event.at if event.open else opening.opened_at if opening else None,
+            opened_at=opened_at,
             closed_at=None if event.open else event.at,
         )
-        if opening:
-            found[found.index(opening)] = entry
+        if unfinished:
+            entries[entries.index(unfinished)] = entry
         else:
-            found.append(entry)
-    return found
+            entries.append(entry)
+    return entries

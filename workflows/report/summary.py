@@ -33,7 +33,8 @@ class Advice(NamedTuple):
 
     @property
     def sentence(self) -> str:
-        return f"{self.text[:1].upper()}{self.text[1:]}{':' if self.commands else '.'}"
+        punctuation = ":" if self.commands else "."
+        return self.text[:1].upper() + self.text[1:] + punctuation
 
 
 class Wait(NamedTuple):
@@ -43,12 +44,12 @@ class Wait(NamedTuple):
 
     @property
     def time(self) -> timedelta:
-        return sum((each.time for each in self.delays), timedelta(0))
+        return sum((delay.time for delay in self.delays), timedelta(0))
 
     @property
     def text(self) -> str:
         """The reason of the longest delay, with its time."""
-        longest = max(self.delays, key=lambda each: each.time)
+        longest = max(self.delays, key=lambda delay: delay.time)
         times = f"in {len(self.delays)} waits, the longest " if len(self.delays) > 1 else ""
         rule = f" [{longest.rule}]" if longest.rule else ""
         return f"{times}from {clock(longest.since)}: {printable(longest.what, 300)}{rule}"
@@ -67,57 +68,66 @@ def verdict(report: Report) -> str:
     """Return the run's final status message without its advice."""
     if not report.causes:
         return printable(report.run.reason, LIMIT)
-    causes = "; ".join(printable(sentences.cited(each), LIMIT) for each in report.causes)
+    causes = "; ".join(printable(sentences.cited(cause), LIMIT) for cause in report.causes)
     return f"{report.label}: {causes}" if report.label else causes
 
 
 def log(report: Report) -> list[str]:
     """Return a heading and the end of the failed hook's log, unless the verdict quotes it, as with `logInMessage`."""
-    found = report.hook_log
-    quoted = found and found.lines and all(line.strip() in verdict(report) for line in found.lines[-2:])
-    return [] if quoted else log_lines(found)
+    hook_log = report.hook_log
+    if hook_log and hook_log.lines:
+        message = verdict(report)
+        if all(line.strip() in message for line in hook_log.lines[-2:]):
+            return []
+    return log_lines(hook_log)
 
 
 def advice(report: Report, *, everything: bool) -> Iterator[Advice]:
-    """Yield what the run advised when it failed. Remedies that can lose something are left to `explain`, which checks
-    that they still apply.
+    """Yield what the run advised when it failed.
+
+    Remedies that can lose something are left to `explain`, which checks that they still apply.
     """
     if report.run.commands:
-        yield Advice("to pause the rollout", _safe(report.run.commands))
-    risky = False
-    for words, remedy in sentences.introduced([each.remedies for each in report.causes]):
+        yield Advice("to pause the rollout", _printable_commands(report.run.commands))
+    has_omitted = False
+    for introduction, remedy in sentences.introduced([cause.remedies for cause in report.causes]):
         if remedy.loss is not Risk.NOTHING and not everything:
-            risky = True
+            has_omitted = True
             continue
         for index, (text, commands) in enumerate(sentences.instructions(remedy)):
-            yield Advice(printable(text if index else words + text, LIMIT), _safe(commands))
-    if risky:
+            if index == 0:
+                text = introduction + text
+            yield Advice(printable(text, LIMIT), _printable_commands(commands))
+    if has_omitted:
         explain = cli_hint("explain", report.cluster, report.namespace)
-        yield Advice("for the remedies that skip a safeguard or can lose data", _safe((explain,)))
+        yield Advice("for the remedies that skip a safeguard or can lose data", _printable_commands((explain,)))
 
 
-def _safe(commands: tuple[str, ...]) -> tuple[str, ...]:
+def _printable_commands(commands: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(printable(command, sentences.UNLIMITED) for command in commands)
 
 
 def machines(report: Report, *, everything: bool) -> tuple[Slot, ...]:
-    """Return the rows of the table. A machine that was only out of sight during an outage has none by default."""
-    return tuple(
-        slot for slot in report.slots if everything or any(span.state is not State.UNSEEN for span in slot.away)
-    )
+    """Return the rows of the table. A machine whose state was merely unknown during an outage has none by default."""
+    return tuple(slot for slot in report.slots if everything or _was_seen_unavailable(slot))
+
+
+def _was_seen_unavailable(slot: Slot) -> bool:
+    return any(span.state is not State.UNSEEN for span in slot.away)
 
 
 def waits(report: Report) -> list[Wait]:
     """Return the waits that cost time, the most costly first."""
     by_rule: dict[str, list[Delay]] = {}
-    for each in report.delays:
-        by_rule.setdefault(each.rule or each.what, []).append(each)
-    return sorted((Wait(tuple(each)) for each in by_rule.values()), key=lambda wait: -wait.time)
+    for delay in report.delays:
+        by_rule.setdefault(delay.rule or delay.what, []).append(delay)
+    totals = [Wait(tuple(delays)) for delays in by_rule.values()]
+    return sorted(totals, key=lambda wait: wait.time, reverse=True)
 
 
 def events(report: Report) -> tuple[Mark, ...]:
     """Return every event, except the failures of steps: the verdict has the one that ended the run."""
-    return tuple(each for each in report.marks if not each.grave)
+    return tuple(event for event in report.marks if not event.grave)
 
 
 def notices(report: Report) -> list[Mark]:
@@ -126,19 +136,19 @@ def notices(report: Report) -> list[Mark]:
     These are each remediation action, the first finding of each rule that warns, and the unfinished replacements. What
     the verdict or a wait already cites is left out.
     """
-    cited = {each.rule for each in report.causes} | {each.rule for each in report.delays}
-    found = []
-    for each in events(report):
-        if each.rule == "act":
-            found.append(each)
-        elif each.rule not in cited and (each.rule in UNUSUAL or traits(each.rule).warns):
-            cited.add(each.rule)
-            found.append(each.model_copy(update={"what": _gist(each)}))
-    left_open = [each.name for each in report.replacements if each.left_open]
+    cited = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
+    notable = []
+    for event in events(report):
+        if event.rule == "act":
+            notable.append(event)
+        elif event.rule not in cited and (event.rule in UNUSUAL or traits(event.rule).warns):
+            cited.add(event.rule)
+            notable.append(event.model_copy(update={"what": _gist(event)}))
+    left_open = [replacement.name for replacement in report.replacements if replacement.left_open]
     # The failure of an afterMachine hook names the replacement that it leaves open.
-    if len(left_open) > sum(each.key == Phase.AFTER_MACHINE for each in report.causes):
-        found.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
-    return found
+    if len(left_open) > sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes):
+        notable.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
+    return notable
 
 
 def _gist(event: Mark) -> str:
@@ -152,15 +162,15 @@ def started(report: Report) -> str:
 
 def when(report: Report) -> str:
     """Return a line with the run's start and end, its time in the queue and its machine counts."""
+    parts = [f"{report.began_at:%Y-%m-%d %H:%M} to {clock(report.ended_at)} UTC"]
     queued = report.began_at - report.run.created_at
-    count, updated = report.replaced, report.run.updated
-    parts = [
-        f"{report.began_at:%Y-%m-%d %H:%M} to {clock(report.ended_at)} UTC",
-        f"queued for {about(queued)}" if queued > timedelta(minutes=1) else "",
-        "" if count is None else f"{plural(count, 'machine')} replaced",
-        f"{updated} updated in place" if updated else "",
-    ]
-    return ", ".join(filter(None, parts))
+    if queued > timedelta(minutes=1):
+        parts.append(f"queued for {about(queued)}")
+    if report.replaced is not None:
+        parts.append(f"{plural(report.replaced, 'machine')} replaced")
+    if report.run.updated:
+        parts.append(f"{report.run.updated} updated in place")
+    return ", ".join(parts)
 
 
 def clock(instant: datetime) -> str:
@@ -168,6 +178,7 @@ def clock(instant: datetime) -> str:
 
 
 def cells(slot: Slot) -> tuple[str, ...]:
+    """Return a replica's row of the table, in the order of `HEADING`."""
     longest = max(slot.away, key=lambda span: span.time)
     reason = longest.waits_for or longest.state
     if slot.is_ready:  # the details of a wait that is over would only be cut off

@@ -1,7 +1,8 @@
 """Rendering of a Report as terminal text."""
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 
 from guards.core.wording import plural
 from guards.shared.text import printable
@@ -24,71 +25,91 @@ def lines(report: Report, width: int = sys.maxsize, *, everything: bool = False)
     """
     slots = summary.machines(report, everything=everything)
     limit = ROOM + max(len(slots), 6)
-    head, log = list(_head(report, width)), _paragraph(summary.log(report))
-    advice = _paragraph(list(_advice(summary.advice(report, everything=everything), width)))
-    missing = [line for each in report.missing for line in _wrapped(f"Missing data: {each}", "  ", width)]
-    machines = _table(list(map(summary.cells, slots)), width)
-    if not everything and len(head + log + advice + machines) >= limit:
-        # A row can take several lines in a narrow terminal.
-        machines = min(machines, _table(list(map(_short_cells, slots)), width), key=len)
-        while len(head + log + advice + machines) >= limit and log[3:]:
-            del log[2]  # the oldest line, after the blank one and the heading
-    essential = [*head, *log, *advice, *machines]
-    yield from essential
+    essentials = _essentials(report, slots, width, limit, everything=everything)
+    yield from essentials
 
-    items = [_wrapped(f"Waited {about(each.time)} {each.text}", "  ", width) for each in summary.waits(report)]
+    waits = [_wrap(f"Waited {about(wait.time)} {wait.text}", "  ", width) for wait in summary.waits(report)]
+    missing = _flatten(_wrap(f"Missing data: {gap}", "  ", width) for gap in report.missing)
     if everything:
-        yield from _paragraph([line for item in items for line in item])
-        yield from _paragraph([line for each in summary.events(report) for line in _event(each, width)] + missing)
+        events = _flatten(_event(event, width) for event in summary.events(report))
+        yield from _paragraph(_flatten(waits))
+        yield from _paragraph(events + missing)
         return
-    items = [*(_event(each, width) for each in summary.notices(report)), *items]
-    room = limit - len(essential) - len(missing) - 1
-    rest = [*_within(items, room), *missing]
-    yield from _paragraph(rest) if room > 0 else rest
+
+    notices = [_event(notice, width) for notice in summary.notices(report)]
+    room = limit - len(essentials) - len(missing) - 1  # one line separates the paragraphs
+    details = _truncate(notices + waits, room) + missing
+    yield from _paragraph(details) if room > 0 else details
+
+
+def _essentials(report: Report, slots: Sequence[Slot], width: int, limit: int, *, everything: bool) -> list[str]:
+    """Return the verdict, the hook's log, the advice and the machines, in fewer than `limit` lines if possible."""
+    head = list(_head(report, width))
+    log = _paragraph(summary.log(report))
+    advice = _paragraph(list(_advice(report, width, everything=everything)))
+    machines = _table([summary.cells(slot) for slot in slots], width)
+
+    room = limit - len(head) - len(advice)
+    if not everything and len(log) + len(machines) >= room:
+        # A row can take several lines in a narrow terminal.
+        narrow_table = _table([_short_cells(slot) for slot in slots], width)
+        machines = min(machines, narrow_table, key=len)
+        while len(log) + len(machines) >= room and len(log) > 3:
+            del log[2]  # the oldest line, after the blank one and the heading
+    return head + log + advice + machines
 
 
 def _head(report: Report, width: int) -> Iterator[str]:
     run = f"run {report.run.name}, {summary.started(report)}"
-    yield from _wrapped(f"{report.namespace}/{report.cluster}   {run}", "  ", width)
+    yield from _wrap(f"{report.namespace}/{report.cluster}   {run}", "  ", width)
     verdict = f"{summary.mark(report)} {summary.outcome(report)}: {summary.verdict(report)}"
     yield from wrapped(verdict, min(width, WIDTH), "  ")
-    yield from _wrapped(f"  {summary.when(report)}", "  ", width)
+    yield from _wrap(f"  {summary.when(report)}", "  ", width)
 
 
-def _advice(advice: Iterable[summary.Advice], width: int) -> Iterator[str]:
-    for each in advice:
-        yield from _wrapped(each.sentence, "  ", width)
-        yield from (f"    {command}" for command in each.commands)
+def _advice(report: Report, width: int, *, everything: bool) -> Iterator[str]:
+    for advice in summary.advice(report, everything=everything):
+        yield from _wrap(advice.sentence, "  ", width)
+        for command in advice.commands:
+            yield f"    {command}"
 
 
 def _table(rows: list[tuple[str, ...]], width: int) -> list[str]:
-    return _paragraph([line for row in table([summary.HEADING, *rows], width) for line in row] if rows else [])
+    if not rows:
+        return []
+    return _paragraph(_flatten(table([summary.HEADING, *rows], width)))
 
 
 def _short_cells(slot: Slot) -> tuple[str, ...]:
     """Return a row without the longest wait, and without the prefix that the new machine shares with the old one."""
-    was, now, *times, _ = summary.cells(slot)
-    return was, now and f"…-{now.rpartition('-')[2]}", *times, ""
+    old_name, new_name, *times, _ = summary.cells(slot)
+    if new_name:
+        new_name = "…-" + new_name.rpartition("-")[2]
+    return old_name, new_name, *times, ""
 
 
 def _event(event: Mark, width: int) -> list[str]:
-    return _wrapped(f"{summary.clock(event.at)}  {event.what}", "       ", width)
+    return _wrap(f"{summary.clock(event.at)}  {event.what}", "       ", width)
 
 
-def _within(items: list[list[str]], room: int) -> list[str]:
-    """Return the lines of as many of the first items as fit, and a line that counts the others."""
-    if sum(map(len, items)) <= room:
-        return [line for item in items for line in item]
-    kept = list(items)
+def _truncate(entries: list[list[str]], room: int) -> list[str]:
+    """Return the lines of as many of the first entries as fit, and a line that counts the others."""
+    if not entries or sum(map(len, entries)) <= room:
+        return _flatten(entries)
+    kept = list(entries)
     while kept and sum(map(len, kept)) >= room:
         kept.pop()
-    more = f"{plural(len(items) - len(kept), 'more event')}: add --all"
-    return [*(line for item in kept for line in item), more] if items else []
+    omitted = plural(len(entries) - len(kept), "more event")
+    return [*_flatten(kept), f"{omitted}: add --all"]
 
 
-def _paragraph(found: list[str]) -> list[str]:
-    return ["", *found] if found else []
+def _flatten(blocks: Iterable[Iterable[str]]) -> list[str]:
+    return list(chain.from_iterable(blocks))
 
 
-def _wrapped(text: str, indent: str, width: int) -> list[str]:
+def _paragraph(block: list[str]) -> list[str]:
+    return ["", *block] if block else []
+
+
+def _wrap(text: str, indent: str, width: int) -> list[str]:
     return wrapped(printable(text, summary.LIMIT), min(width, WIDTH), indent)
