@@ -1,6 +1,4 @@
-"""A change that an export makes to one file, which can be written or shown as a diff for `git
-apply` and `patch -p1`.
-"""
+"""A change to one exported file. It can be written, or shown as a diff for `git apply` and `patch -p1`."""
 
 import difflib
 import io
@@ -37,14 +35,20 @@ class Change:
         """
         if saved is None or self.new is None:
             return Change(self.path, saved, self.new)
-        new = self.new.replace("\n", "\r\n") if saved.partition("\n")[0].endswith("\r") else self.new
-        return Change(self.path, saved, BOM + new if saved.startswith(BOM) else new)
+        new = self.new
+        first_line = saved.partition("\n")[0]
+        if first_line.endswith("\r"):
+            new = new.replace("\n", "\r\n")
+        if saved.startswith(BOM):
+            new = BOM + new
+        return Change(self.path, saved, new)
 
     def diff(self) -> str:
         """Return the change as a unified diff, with /dev/null as the other side of a created or deleted file."""
         before = "/dev/null" if self.old is None else f"a/{self.path}"
         after = "/dev/null" if self.new is None else f"b/{self.path}"
-        return "".join(_ended(difflib.unified_diff(_lines(self.old), _lines(self.new), before, after)))
+        lines = difflib.unified_diff(_lines(self.old), _lines(self.new), before, after)
+        return "".join(_mark_missing_newlines(lines))
 
     def apply(self, root: Path) -> None:
         target = root / self.path
@@ -60,6 +64,6 @@ def _lines(text: str | None) -> list[str]:
     return io.StringIO(text or "").readlines()
 
 
-def _ended(lines: Iterator[str]) -> Iterator[str]:
+def _mark_missing_newlines(lines: Iterator[str]) -> Iterator[str]:
     for line in lines:
         yield line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"

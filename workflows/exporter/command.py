@@ -2,7 +2,7 @@
 
 import shlex
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -11,6 +11,9 @@ from workflows.exporter.for_commands import export_files
 from workflows.terminal.console import Output, OutputOption, Problem, emit, reported, say, warn
 from workflows.terminal.no_effect import no_effect
 from workflows.terminal.options import SITE, load_site
+
+if TYPE_CHECKING:
+    from workflows.exporter.files import Exported
 
 EXAMPLES = """\b
 examples:
@@ -41,35 +44,59 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     """
     if output is not Output.TABLE:
         warn(no_effect(f"beyond --check with -o {output}", diff=diff))
-    found = export_files(load_site(site, for_export=True), site.parent, check=check or diff, image=image, only=only)
-    rows = [{"path": str(change.path), "change": change.verb} for change in found.changes]
-    todos = [
-        {"path": str(todo.path), "add": todo.add, "remove": todo.remove, "moved": list(todo.moved)}
-        for todo in found.todos
-    ]
-    changed = [f"{row['change']} {row['path']}" for row in rows]
-    emit(
-        {"files": [str(path) for path in found.files], "changes": rows, "kustomizations": todos},
-        output,
-        table="".join(each.diff() for each in found.changes) if diff else "\n".join(changed),
-        name="\n".join(row["path"] for row in rows),
-        verbatim=True,  # a diff must apply
-    )
-    notes = (*found.notes, found.validation, *found.not_checked, found.placeholder)
-    for text in filter(None, (*(todo.text().rstrip() for todo in found.todos), *notes)):
-        say(text)
-    if (check or diff) and (rows or todos):
-        raise Problem(Exit.REFUSED, _differs(len(rows), len(found.files), len(todos), _writing(site, only, image)))
-    say(f"{len(found.files)} files, {len(rows)} written" if rows else f"{len(found.files)} files are up to date")
+    config = load_site(site, for_export=True)
+    exported = export_files(config, site.parent, check=check or diff, image=image, only=only)
+    _print_changes(exported, output, diff=diff)
+    _print_notes(exported)
+    if (check or diff) and (exported.changes or exported.todos):
+        raise Problem(Exit.REFUSED, _out_of_date(exported, _write_command(site, only, image)))
+    if exported.changes:
+        say(f"{len(exported.files)} files, {len(exported.changes)} written")
+    else:
+        say(f"{len(exported.files)} files are up to date")
 
 
-def _writing(site: Path, only: str | None, image: bool) -> str:
+def _print_changes(exported: "Exported", output: Output, *, diff: bool) -> None:
+    document = {
+        "files": [str(path) for path in exported.files],
+        "changes": [{"path": str(change.path), "change": change.verb} for change in exported.changes],
+        "kustomizations": [
+            {"path": str(todo.path), "add": todo.add, "remove": todo.remove, "moved": list(todo.moved)}
+            for todo in exported.todos
+        ],
+    }
+    if diff:
+        text = "".join(change.diff() for change in exported.changes)
+    else:
+        text = "\n".join(f"{change.verb} {change.path}" for change in exported.changes)
+    paths = "\n".join(str(change.path) for change in exported.changes)
+    emit(document, output, table=text, name=paths, verbatim=True)  # verbatim, because a diff must apply
+
+
+def _print_notes(exported: "Exported") -> None:
+    for todo in exported.todos:
+        say(todo.text().rstrip())
+    for note in (*exported.notes, exported.validation, *exported.not_checked, exported.placeholder):
+        if note:
+            say(note)
+
+
+def _write_command(site: Path, only: str | None, image: bool) -> str:
     """Return the command that writes exactly what a check with these flags has compared."""
-    flags = [*(["--site", str(site)] if site != SITE else []), *(["--only", only] if only else [])]
-    return shlex.join(["capi-rollout", "export", *flags, *(["--image"] if image else [])])
+    words = ["capi-rollout", "export"]
+    if site != SITE:
+        words += ["--site", str(site)]
+    if only:
+        words += ["--only", only]
+    if image:
+        words.append("--image")
+    return shlex.join(words)
 
 
-def _differs(changed: int, files: int, todos: int, command: str) -> str:
-    parts = [f"{changed} of {files} files differ. Next: {command}"] if changed else []
-    parts += [f"{todos} of your kustomizations need changes. Next: make the edits listed above"] if todos else []
+def _out_of_date(exported: "Exported", command: str) -> str:
+    parts = []
+    if exported.changes:
+        parts.append(f"{len(exported.changes)} of {len(exported.files)} files differ. Next: {command}")
+    if exported.todos:
+        parts.append(f"{len(exported.todos)} of your kustomizations need changes. Next: make the edits listed above")
     return ". ".join(parts)

@@ -16,15 +16,13 @@ from workflows.manifests.admission import crd, deletion, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.site import Site
 
-_UNBOUND = {
+_REMOVAL_WARNINGS = {
     policy_name(""): "Enforce mode ends for {}. All held pools can roll out at once, as soon as this is applied.",
     protection.policy_name(""): "The pools of {} are no longer protected.",
     deletion.name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
     namespaces.name(""): "Namespace {} is no longer protected from deletion.",
 }
-"""The warning to print when an export removes an admission policy binding, keyed by the prefix of
-the binding's name.
-"""
+"""The warning for an export that removes an admission policy binding, by the prefix of the binding's name."""
 
 
 def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
@@ -35,12 +33,8 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
     for change in changes:
         if change.path.name == CRD_FILE and change.old is None:
             yield crd_first(root)
-        for prefix, effect in _UNBOUND.items() if change.path.name == POLICY_FILE else ():
-            if removed := _bindings(prefix, change.old) - _bindings(prefix, change.new):
-                delete = f"kubectl delete validatingadmissionpolicybinding {' '.join(sorted(removed))}"
-                names = ", ".join(each.removeprefix(prefix).replace(".", "/", 1) for each in sorted(removed))
-                undo = "If you did not intend that, correct the config file and export again."
-                yield f"{effect.format(names)} {undo} Unless your GitOps tool prunes: {delete}"
+        if change.path.name == POLICY_FILE:
+            yield from _removed_bindings(change)
     yield from _unknown_workers(site)
     yield from _unexpected_order(site)
     yield from _misspelt_exemptions(site)
@@ -57,6 +51,18 @@ def crd_first(root: Path) -> str:
     )
 
 
+def _removed_bindings(change: Change) -> Iterator[str]:
+    for prefix, effect in _REMOVAL_WARNINGS.items():
+        removed = sorted(_bindings(prefix, change.old) - _bindings(prefix, change.new))
+        if not removed:
+            continue
+        subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in removed)
+        yield (
+            f"{effect.format(subjects)} If you did not intend that, correct the config file and export again. "
+            f"Unless your GitOps tool prunes: kubectl delete validatingadmissionpolicybinding {' '.join(removed)}"
+        )
+
+
 def _bindings(prefix: str, text: str | None) -> set[str]:
     binding = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
     return set(re.findall(binding, text or "", re.MULTILINE))
@@ -69,11 +75,14 @@ def _unknown_workers(site: Site) -> Iterator[str]:
     """
     for cluster in site.enforced:
         known = [pool.name for pool in cluster.workers]
+        lists_pools = any(pool.replicas for pool in cluster.workers)
         for name in cluster.worker_order:
-            lists_pools = any(pool.replicas for pool in cluster.workers)
-            if name not in known and (lists_pools or did_you_mean(name, known)):
-                where = f"workerOrder of {cluster.namespace}/{cluster.name}"
-                yield f"{where}: {name} is not listed in its workers{did_you_mean(name, known)}"
+            if name in known:
+                continue
+            hint = did_you_mean(name, known)
+            if lists_pools or hint:
+                key = f"workerOrder of {cluster.namespace}/{cluster.name}"
+                yield f"{key}: {name} is not listed in its workers{hint}"
 
 
 def _unexpected_order(site: Site) -> Iterator[str]:
@@ -98,8 +107,13 @@ def _misspelt_exemptions(site: Site) -> Iterator[str]:
     This is only a note, because the name may belong to a real pool that the user defines outside the config file.
     """
     for cluster in site.clusters:
-        known, exempt = [pool.name for pool in cluster.workers], cluster.exempt.machine_deployments
+        known = [pool.name for pool in cluster.workers]
+        exempt = cluster.exempt.machine_deployments
+        candidates = [name for name in known if name not in exempt]
         for name in exempt:
-            if name not in known and (hint := did_you_mean(name, (each for each in known if each not in exempt))):
-                where = f"exempt.machineDeployments of {cluster.namespace}/{cluster.name}"
-                yield f"{where}: {name} is not listed in its workers{hint}"
+            if name in known:
+                continue
+            hint = did_you_mean(name, candidates)
+            if hint:
+                key = f"exempt.machineDeployments of {cluster.namespace}/{cluster.name}"
+                yield f"{key}: {name} is not listed in its workers{hint}"

@@ -29,11 +29,15 @@ def moved_by(namespace: str, texts: Iterable[str]) -> tuple[str, ...]:
     permits: list[str] = []
     others: list[str] = []
     for text in texts:
-        for item in yaml.safe_load_all(text):
-            head = item.get("metadata", {})
-            if head.get("namespace", namespace) != namespace:
-                name = f"{item['kind']} {head['namespace']}/{head['name']}"
-                (permits if item["kind"] == ROLLOUT_PERMIT.name else others).append(name)
+        for manifest in yaml.safe_load_all(text):
+            metadata = manifest.get("metadata", {})
+            if metadata.get("namespace", namespace) == namespace:
+                continue
+            name = f"{manifest['kind']} {metadata['namespace']}/{metadata['name']}"
+            if manifest["kind"] == ROLLOUT_PERMIT.name:
+                permits.append(name)
+            else:
+                others.append(name)
     return (*permits, *others)
 
 

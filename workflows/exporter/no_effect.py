@@ -15,20 +15,28 @@ def settings_without_effect(site: Site) -> Iterator[str]:
             yield f"workerOrder of {cluster.namespace}/{cluster.name} has no effect in watch mode"
     if site.preconditions.probes and not site.enforced:
         yield "preconditions: a run in watch mode verifies only the versions"
-    yield from _waivers(site)
+    yield from _unmatched_waivers(site)
 
 
-def _waivers(site: Site) -> Iterator[str]:
-    """Only a cluster knows its hosts, images and claims, and it can have pools that the config file does not list."""
-    waivers, pools, unchecked = list(site.preconditions.waive), [], []
+def _unmatched_waivers(site: Site) -> Iterator[str]:
+    """Yield notes about the waivers that name something other than a configured pool.
+
+    Only a cluster knows its hosts, images and claims, and it can have pools that the config file does not list.
+    """
+    waivers = list(site.preconditions.waive)
+    pools = []
     for cluster in site.clusters:
         waivers += cluster.preconditions.waive
         pools += [pool.name for pool in (cluster.control_plane, *cluster.workers) if pool and pool.name]
+
+    unchecked = []
     for waiver in dict.fromkeys(waivers):
         rule, _, name = waiver.partition("/")
         if not name or name.partition("/")[0] in pools:
             continue
-        if rule in _NAMED_AFTER_A_POOL and "*" not in name and (hint := did_you_mean(name, pools)):
+        should_name_a_pool = rule in _NAMED_AFTER_A_POOL and "*" not in name
+        hint = did_you_mean(name, pools) if should_name_a_pool else ""
+        if hint:
             yield f"the waiver {waiver} names no pool of the config file{hint}"
         else:
             unchecked.append(waiver)

@@ -9,7 +9,7 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.talos import TALOS, Talos
 from workflows import template
 from workflows.manifests import argocd, backstop, hooks, kustomize, monitoring, rbac, settings, sizes
-from workflows.manifests import cluster as homelab
+from workflows.manifests import cluster as pool_manifests
 from workflows.manifests.admission import health, objects
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.template_text import as_text
@@ -51,6 +51,9 @@ WINDOWS_FILE = "sync-windows.yaml"
 GENERATED = ("capi-rollout", "argo-cd")
 """The exported folders whose kustomization file is overwritten by every `export`. Users have no reason to edit it."""
 
+_File = tuple[str, list[Manifest]]
+"""A path below ROOT, and the documents of that file."""
+
 
 def rendered(site: Site) -> dict[PurePosixPath, str]:
     """Return the text of every file that `export` writes, keyed by its path in the repository.
@@ -60,10 +63,10 @@ def rendered(site: Site) -> dict[PurePosixPath, str]:
     files = {ROOT / path: documents for path, documents in _files(site)}
     if site.bundle:
         files[BUNDLE / KUSTOMIZATION] = [kustomize.bundle("../management/argo-workflows", "../management/capi-rollout")]
-    return {path: HEADER + "---\n".join(map(_text, documents)) for path, documents in files.items()}
+    return {path: HEADER + "---\n".join(map(_dump, documents)) for path, documents in files.items()}
 
 
-def _text(document: Manifest) -> str:
+def _dump(document: Manifest) -> str:
     return as_text(document) if document.get("kind") == "WorkflowTemplate" else yamls.dump(document)
 
 
@@ -72,8 +75,9 @@ def kustomizations(site: Site) -> dict[PurePosixPath, Manifest]:
 
     The drill is not required: runs work without it.
     """
-    own = dict(_capi_rollout(site))
-    return {ROOT / folder / KUSTOMIZATION: content for folder, content in _kustomizations(site, own, drill=False)}
+    rollout_files = dict(_capi_rollout_files(site))
+    by_folder = _kustomizations(site, rollout_files, drill=False)
+    return {ROOT / folder / KUSTOMIZATION: content for folder, content in by_folder}
 
 
 def kustomization_paths(site: Site) -> list[PurePosixPath]:
@@ -87,8 +91,11 @@ def starters(site: Site) -> dict[PurePosixPath, str]:
     One of them pins the container image, which Renovate updates. Each of the others lists the user's own files for a
     cluster.
     """
-    yours = (each for each in _kustomizations(site, ()) if each[0] not in GENERATED)
-    return {ROOT / folder / KUSTOMIZATION: YOURS + yamls.dump(content) for folder, content in yours}
+    texts = {}
+    for folder, content in _kustomizations(site, ()):
+        if folder not in GENERATED:
+            texts[ROOT / folder / KUSTOMIZATION] = YOURS + yamls.dump(content)
+    return texts
 
 
 def folders(site: Site) -> tuple[PurePosixPath, ...]:
@@ -97,42 +104,42 @@ def folders(site: Site) -> tuple[PurePosixPath, ...]:
     return (*(ROOT / name for name in (*RESERVED_OVERLAYS, *clusters)), BUNDLE)
 
 
-def _files(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
-    own = dict(_capi_rollout(site))
-    yield from _within_limits([*_argo_workflows(site), *own.items()])
+def _files(site: Site) -> Iterator[_File]:
+    rollout_files = dict(_capi_rollout_files(site))
+    installation = [*_argo_workflows_files(site), *rollout_files.items()]
+    _check_sizes(installation)
+    yield from installation
     for cluster in site.clusters:
-        yield from _cluster(cluster, site.adapter_of(cluster))
+        yield from _cluster_files(cluster, site.adapter_of(cluster))
     yield f"argo-cd/{HEALTH_FILE}", [argocd.health_patch(health.checks(site))]
     if site.windows:
         yield f"argo-cd/{WINDOWS_FILE}", [argocd.sync_windows(site.windows)]
-    for folder, content in _kustomizations(site, own):
+    for folder, content in _kustomizations(site, rollout_files):
         if folder in GENERATED:
             yield f"{folder}/{KUSTOMIZATION}", [content]
 
 
-def _within_limits(files: list[tuple[str, list[Manifest]]]) -> list[tuple[str, list[Manifest]]]:
-    """Return `files` unchanged, or raise SiteError if a Kubernetes object in them is too large.
-
-    The size of each pool's Talos patches is checked elsewhere.
-    """
-    errors = [
-        f"{ROOT / path}: {each['kind']} {each['metadata']['name']} {why}"
-        for path, documents in files
-        for each in documents
-        if "kind" in each and (why := sizes.excess(each))
-    ]
+def _check_sizes(files: Iterable[_File]) -> None:
+    """Raise SiteError if a Kubernetes object is too large. `patch_checks` does that for the pools."""
+    errors = []
+    for path, documents in files:
+        for document in documents:
+            if "kind" not in document:  # a configuration file of kustomize
+                continue
+            if excess := sizes.excess(document):
+                errors.append(f"{ROOT / path}: {document['kind']} {document['metadata']['name']} {excess}")
     if errors:
-        first = f"{len(errors)} {'object is' if len(errors) == 1 else 'objects are'} too large. Nothing was written."
+        subject = "1 object is" if len(errors) == 1 else f"{len(errors)} objects are"
+        heading = f"{subject} too large. Nothing was written."
         advice = "Next: shorten its settings, or split the clusters into two installations (docs/configuration.md)"
-        raise SiteError("\n  ".join([first, *errors]) + f"\n{advice}")
-    return files
+        raise SiteError("\n  ".join([heading, *errors]) + f"\n{advice}")
 
 
-def _argo_workflows(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
+def _argo_workflows_files(site: Site) -> Iterator[_File]:
     folder = "argo-workflows"
-    of_hooks = hooks.templates(exportable(site))
-    yield f"{folder}/{TEMPLATE_FILE}", [template.of_runs(site, of_hooks)]
-    yield f"{folder}/{DRILL_FILE}", [template.of_drills(site, of_hooks)]
+    hook_templates = hooks.templates(exportable(site))
+    yield f"{folder}/{TEMPLATE_FILE}", [template.of_runs(site, hook_templates)]
+    yield f"{folder}/{DRILL_FILE}", [template.of_drills(site, hook_templates)]
     if site.backstop:
         yield f"{folder}/{BACKSTOP_TEMPLATE_FILE}", backstop.exported_templates(site)
     yield f"{folder}/{kustomize.CONFIGURATION}", [kustomize.transformers(site)]
@@ -140,7 +147,7 @@ def _argo_workflows(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
         yield f"{folder}/{kustomize.SECRET_GENERATOR}", [kustomize.secret_generator(site)]
 
 
-def _capi_rollout(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
+def _capi_rollout_files(site: Site) -> Iterator[_File]:
     yield "capi-rollout/rbac.yaml", rbac.build(site)
     for name, documents in objects.files(site).items():
         yield f"capi-rollout/{name}", documents
@@ -155,34 +162,38 @@ def _capi_rollout(site: Site) -> Iterator[tuple[str, list[Manifest]]]:
         yield from _by_kind(MONITORING_FILES, monitoring.build(site))
 
 
-def _by_kind(names: dict[str, str], documents: Iterable[Manifest]) -> Iterator[tuple[str, list[Manifest]]]:
+def _by_kind(names: dict[str, str], documents: Iterable[Manifest]) -> Iterator[_File]:
     for kind, of_kind in groupby(documents, itemgetter("kind")):
         yield f"capi-rollout/{names[kind]}", list(of_kind)
 
 
-def _cluster(cluster: Cluster, adapter: Adapter | None) -> Iterator[tuple[str, list[Manifest]]]:
+def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]:
     if not (cluster.overlay and cluster.control_plane):
         return
     talos = adapter if isinstance(adapter, Talos) else TALOS
     documents = (
-        [homelab.talos_config_template(cluster, pool, talos) for pool in cluster.workers],
-        [homelab.machine_deployment(cluster, pool) for pool in cluster.workers],
-        [homelab.talos_control_plane(cluster, cluster.control_plane, talos)],
+        [pool_manifests.talos_config_template(cluster, pool, talos) for pool in cluster.workers],
+        [pool_manifests.machine_deployment(cluster, pool) for pool in cluster.workers],
+        [pool_manifests.talos_control_plane(cluster, cluster.control_plane, talos)],
     )
     for name, content in zip(CLUSTER_FILES, documents, strict=True):
         yield f"{cluster.overlay}/{name}", content
 
 
-def _kustomizations(site: Site, own: Iterable[str], *, drill: bool = True) -> Iterator[tuple[str, Manifest]]:
+def _kustomizations(site: Site, rollout_files: Iterable[str], *, drill: bool = True) -> Iterator[tuple[str, Manifest]]:
     """Yield the name and the kustomization of each exported overlay folder.
 
-    `own` lists the files of the capi-rollout folder. It is an argument because generating those files again would be
-    slow for many clusters.
+    `rollout_files` lists the files of the capi-rollout folder. It is an argument because generating those files again
+    would be slow for many clusters.
     """
-    templates = (TEMPLATE_FILE, BACKSTOP_TEMPLATE_FILE) if site.backstop else (TEMPLATE_FILE,)
-    yield "argo-workflows", kustomize.template_kustomization(site, *templates, *([DRILL_FILE] if drill else []))
-    triggers = (PurePosixPath(path).name for path in own)
-    yield "capi-rollout", kustomize.kustomization(*triggers)
+    templates = [TEMPLATE_FILE]
+    if site.backstop:
+        templates.append(BACKSTOP_TEMPLATE_FILE)
+    if drill:
+        templates.append(DRILL_FILE)
+    yield "argo-workflows", kustomize.template_kustomization(site, *templates)
+    resources = (PurePosixPath(path).name for path in rollout_files)
+    yield "capi-rollout", kustomize.kustomization(*resources)
     for cluster in site.clusters:
         if cluster.overlay:
             yield cluster.overlay, kustomize.kustomization(*CLUSTER_FILES)

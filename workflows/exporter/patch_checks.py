@@ -7,6 +7,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from guards.judge.findings import Finding, Level, not_checked, offline
 from guards.judge.rules import judge
@@ -40,8 +41,8 @@ class BadPatches(SiteError):
     """
 
     def __init__(self, problems: Sequence[str]) -> None:
-        first = f"Exported pools: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
-        super().__init__("\n  ".join([first, *problems]) + "\nNext: edit them, then capi-rollout export --diff")
+        heading = f"Exported pools: {len(problems)} {'error' if len(problems) == 1 else 'errors'}. Nothing was written."
+        super().__init__("\n  ".join([heading, *problems]) + "\nNext: edit them, then capi-rollout export --diff")
 
 
 @dataclass(slots=True)
@@ -57,61 +58,79 @@ class _Findings:
 
     def add(self, pool: Pool, place: Place, text: str, *, error: bool = True) -> None:
         message = f"{place.path}:{place.line}: {text}" if place.path else text
-        (self.errors if error else self.warnings).setdefault(message, []).append(pool.name)
+        messages = self.errors if error else self.warnings
+        messages.setdefault(message, []).append(pool.name)
 
 
 @dataclass(frozen=True, slots=True)
-class _Patched:
+class _PoolPatches:
     cluster: Cluster
     pool: Pool
     sources: list[PatchSource]
 
 
-def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> tuple[list[str], str, list[str]]:
-    """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error.
-
-    Return the warnings, a message on whether talosctl validated the patches ("" if there are no patches), and what
-    was not checked.
-    """
-    pools = [
-        _Patched(cluster, pool, list(_sources(site, cluster, pool)))
-        for cluster in site.clusters
-        for pool in (cluster.control_plane, *cluster.workers)
-        if cluster.overlay and pool and only in (None, pool.name)
-    ]
-    found = _Findings()
-    patched = [each for each in pools if each.sources]
-    for each in patched:
-        _check_size(each, found)
-        _check_spelling(each, found)
-        _check_boms(each, exported, found)
-    validation = _judge(site, pools, found)
-    if found.errors:
-        raise BadPatches(_lines(found.errors))
-    warnings = [f"warning: {line}" for line in _lines(found.warnings)]
-    return warnings, validation if patched else "", _briefly(found.not_checked)
+class PatchReport(NamedTuple):
+    warnings: list[str]
+    validation: str
+    """A message on whether talosctl has validated the patches. Empty if there are none."""
+    not_checked: list[str]
 
 
-def _briefly(findings: Sequence[Finding]) -> list[str]:
+def check_patches(site: Site, exported: ExportedPatches, only: str | None = None) -> PatchReport:
+    """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error."""
+    pools = list(_exported_pools(site, only))
+    with_patches = [pool for pool in pools if pool.sources]
+    findings = _Findings()
+    for pool in with_patches:
+        _check_size(pool, findings)
+        _check_spelling(pool, findings)
+        _check_boms(pool, exported, findings)
+    validation = _apply_rules(site, pools, findings)
+    if findings.errors:
+        raise BadPatches(_lines(findings.errors))
+    return PatchReport(
+        warnings=[f"warning: {line}" for line in _lines(findings.warnings)],
+        validation=validation if with_patches else "",
+        not_checked=_summarize_unchecked(findings.not_checked),
+    )
+
+
+def _exported_pools(site: Site, only: str | None) -> Iterator[_PoolPatches]:
+    for cluster in site.clusters:
+        if not cluster.overlay:
+            continue
+        for pool in (cluster.control_plane, *cluster.workers):
+            if pool and only in (None, pool.name):
+                yield _PoolPatches(cluster, pool, list(_sources(site, cluster, pool)))
+
+
+def _summarize_unchecked(findings: Sequence[Finding]) -> list[str]:
     """Return one sentence for what `export` normally cannot check, after a full line for each other finding."""
-    topics = ", ".join(dict.fromkeys(each.topic for each in findings if each.topic))
-    usual = f"Not checked offline: {topics}.\nThis is normal; docs/checks.md#preconditions says what checks them."
-    return [*not_checked(each for each in findings if not each.topic), *([usual] if topics else [])]
+    lines = list(not_checked(finding for finding in findings if not finding.topic))
+    topics = ", ".join(dict.fromkeys(finding.topic for finding in findings if finding.topic))
+    if topics:
+        lines.append(
+            f"Not checked offline: {topics}.\nThis is normal; docs/checks.md#preconditions says what checks them."
+        )
+    return lines
 
 
 def _lines(messages: dict[str, list[str]]) -> list[str]:
-    def named(pools: list[str]) -> str:
-        return ", ".join(pools[:3]) + (f" and {len(pools) - 3} more" if pools[3:] else "")
-
-    return [f"{message} [{named(pools)}]" for message, pools in messages.items()]
+    lines = []
+    for message, pools in messages.items():
+        names = ", ".join(pools[:3])
+        if len(pools) > 3:
+            names += f" and {len(pools) - 3} more"
+        lines.append(f"{message} [{names}]")
+    return lines
 
 
 def _sources(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchSource]:
     in_file = site.patch_sources(cluster, pool)
-    if tuple(each.text for each in in_file) == pool.strategic_patches:
+    if tuple(source.text for source in in_file) == pool.strategic_patches:
         yield from in_file
         return
-    by_text = {each.text: each for each in in_file}  # built or changed in Python
+    by_text = {source.text: source for source in in_file}  # built or changed in Python
     for number, text in enumerate(pool.strategic_patches):
         name = f"{pool.name}.strategicPatches[{number}]"
         try:
@@ -120,54 +139,59 @@ def _sources(site: Site, cluster: Cluster, pool: Pool) -> Iterator[PatchSource]:
             raise BadPatches([f"{name}:{error.place.line}: the patch cannot be read: {error}"]) from error
 
 
-def _check_size(patched: _Patched, found: _Findings) -> None:
-    pool, largest = patched.pool, max(patched.sources, key=lambda each: len(each.text))
+def _check_size(patches: _PoolPatches, findings: _Findings) -> None:
+    pool = patches.pool
+    largest = max(patches.sources, key=lambda source: len(source.text))
     size = sum(len(text.encode()) for text in pool.strategic_patches)
     if size > MAX_POOL_BYTES:
         text = (
             f"the pool's patches are too large: {size:,} bytes, and a machine configuration must fit a Secret of 1 MiB."
             " Load large manifests with cluster.extraManifests"
         )
-        found.add(pool, largest.place, text)
+        findings.add(pool, largest.place, text)
     elif len(json.dumps(pool.strategic_patches)) > ANNOTATION_BYTES:
         text = "the pool's patches exceed 256 KiB, too large for client-side apply: use server-side apply"
-        found.add(pool, largest.place, text, error=False)
+        findings.add(pool, largest.place, text, error=False)
 
 
-def _check_spelling(patched: _Patched, found: _Findings) -> None:
-    for source in patched.sources:
-        for value in respelled(source.documents[0]) if source.serialized else ():
+def _check_spelling(patches: _PoolPatches, findings: _Findings) -> None:
+    for source in patches.sources:
+        if not source.serialized:
+            continue  # its text reaches Talos unchanged
+        for value in respelled(source.documents[0]):
             text = (
                 f"{value.key}: unquoted {value.typed} would reach Talos as {value.serialized}. "
                 f"To keep a pool as earlier releases exported it, write {value.serialized}. "
                 f'To pass the text, write "{value.typed}"; that replaces the machines of an existing pool'
             )
-            found.add(patched.pool, value.place, text)
+            findings.add(patches.pool, value.place, text)
 
 
-def _check_boms(patched: _Patched, exported: ExportedPatches, found: _Findings) -> None:
+def _check_boms(patches: _PoolPatches, exported: ExportedPatches, findings: _Findings) -> None:
     """Report Talos patch files that start with a byte order mark, which `export` strips.
 
     Earlier releases kept the mark, so stripping it can change a pool's spec and replace its machines.
     """
     keep = f"add `{KEEP_BOM}: true` beside `file`"
-    for source in (each for each in patched.sources if each.dropped_bom):
-        before = exported(patched.cluster, patched.pool)
+    for source in patches.sources:
+        if not source.dropped_bom:
+            continue
+        before = exported(patches.cluster, patches.pool)
         if before is None:
             text = (
                 "the file's byte order mark is not exported. If an earlier release exported this file with it, "
                 f"{keep}, or the pool's machines are replaced"
             )
-            found.add(patched.pool, source.place, text, error=False)
+            findings.add(patches.pool, source.place, text, error=False)
         elif BOM + source.text in before:
             text = (
                 "the file was exported with its byte order mark, and dropping it replaces the pool's machines. "
                 f"To keep them, {keep}. To replace them, save the file without the mark"
             )
-            found.add(patched.pool, source.place, text)
+            findings.add(patches.pool, source.place, text)
 
 
-def _judge(site: Site, pools: Sequence[_Patched], found: _Findings) -> str:
+def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _Findings) -> str:
     """Apply the rules, and return whether talosctl has validated the patches, as a message."""
     with ExitStack() as stack:
         try:
@@ -180,16 +204,17 @@ def _judge(site: Site, pools: Sequence[_Patched], found: _Findings) -> str:
                 f"Talos patches are not validated: {reason}. The built-in checks miss unknown nested keys and "
                 "invalid values (docs/configuration.md)"
             )
-        for each in pools:
-            waivers = (*site.preconditions.waive, *each.cluster.preconditions.waive)
-            for rule, finding in judge(successor_of(site, each.cluster, each.pool, each.sources, means)):
+        for patches in pools:
+            waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
+            successor = successor_of(site, patches.cluster, patches.pool, patches.sources, means)
+            for rule, finding in judge(successor):
                 level, text = offline(rule, finding, waivers)
                 if rule.name == rejected_by_talosctl.__name__:
                     if means.talosctl is None:
                         continue  # `validation` says so once for all pools
                     validation = ""
                 if level is Level.NOT_CHECKED:
-                    found.not_checked.append(finding)
+                    findings.not_checked.append(finding)
                 else:
-                    found.add(each.pool, finding.at.place, text, error=level is Level.ERROR)
+                    findings.add(patches.pool, finding.at.place, text, error=level is Level.ERROR)
     return validation

@@ -14,8 +14,12 @@ CONTENT_HASH = re.compile(r"-[0-9a-f]{8}$")
 
 def pools(site: Site) -> list[str]:
     """Return the names of the control planes and worker pools for which `export` generates manifests."""
-    exported = [cluster for cluster in site.clusters if cluster.overlay and cluster.control_plane]
-    return [pool.name for each in exported for pool in (each.control_plane, *each.workers) if pool]
+    names = []
+    for cluster in site.clusters:
+        if cluster.overlay and cluster.control_plane:
+            names.append(cluster.control_plane.name)
+            names += [pool.name for pool in cluster.workers]
+    return names
 
 
 def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
@@ -25,17 +29,17 @@ def of_pool(changes: Iterable[Change], pool: str) -> Iterator[Change]:
     """
     for change in changes:
         if change.path.name in CLUSTER_FILES and change.new is not None:
-            wanted = _documents(change.new)
-            documents = _documents(change.old or HEADER) | {name: wanted[name] for name in wanted if name == pool}
+            rendered = _documents(change.new)
+            documents = _documents(change.old or HEADER)
+            if pool in rendered:
+                documents[pool] = rendered[pool]
             new = HEADER + "---\n".join(documents.values())
             if documents and new != change.old:
                 yield Change(change.path, change.old, new)
 
 
 def patches_in(text: str, pool: str) -> list[str] | None:
-    """Return a pool's Talos patches from the text of a generated TalosConfigTemplate or TalosControlPlane file, or None
-    if the pool is not in it.
-    """
+    """Return a pool's Talos patches from the text of an exported file, or None if the pool is not in it."""
     document = _documents(text).get(pool)
     if document is None:
         return None
@@ -45,13 +49,13 @@ def patches_in(text: str, pool: str) -> list[str] | None:
 
 
 def _documents(text: str) -> dict[str, str]:
-    """Split an exported file into its YAML documents, and return a mapping from pool name to
-    document, in file order.
-    """
-    found = re.split(r"^---\n", text.removeprefix(HEADER), flags=re.MULTILINE) if text != HEADER else []
-    return {_pool(yamls.load(document)): document for document in found}
+    """Return the YAML documents of an exported file by the name of their pool, in file order."""
+    if text == HEADER:
+        return {}
+    documents = re.split(r"^---\n", text.removeprefix(HEADER), flags=re.MULTILINE)
+    return {_pool_name(yamls.load(document)): document for document in documents}
 
 
-def _pool(manifest: dict[str, dict[str, str]]) -> str:
+def _pool_name(manifest: dict[str, dict[str, str]]) -> str:
     name = manifest["metadata"]["name"]
     return CONTENT_HASH.sub("", name) if str(manifest["kind"]) == "TalosConfigTemplate" else name

@@ -12,7 +12,7 @@ from workflows.site.storage_expansion import entries_of
 
 
 def contradicted_storage(site: Site) -> Iterator[str]:
-    """They are no errors, because only a run can see which machines have data."""
+    """Yield a warning for each contradiction. It is no error, because only a run can see which machines have data."""
     clusters_of: dict[Contradiction, set[str]] = {}
     for cluster in site.enforced:
         for entry in entries_of(site, cluster):

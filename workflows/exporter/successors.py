@@ -16,33 +16,41 @@ CONFIG_FILE = Place("", 0)
 
 def successor_of(site: Site, cluster: Cluster, pool: Pool, patches: Sequence[PatchSource], means: Means) -> Successor:
     """Return a pool's next machine, from the manifests that are exported for it."""
-    adapter = found if isinstance(found := site.adapter_of(cluster), Talos) else TALOS
-    is_control_plane = isinstance(pool, ControlPlane)
+    adapter = site.adapter_of(cluster)
+    talos = adapter if isinstance(adapter, Talos) else TALOS
     if isinstance(pool, ControlPlane):
-        own = config = manifests.talos_control_plane(cluster, pool, adapter)
-        path = adapter.config_path
+        manifest = manifests.talos_control_plane(cluster, pool, talos)
+        config = manifest
+        config_path = talos.config_path
     else:
-        own, config = (
-            manifests.machine_deployment(cluster, pool),
-            manifests.talos_config_template(cluster, pool, adapter),
-        )
-        path = "spec", "template", "spec"
-    texts = [Node(each.text, each.place) for each in patches]
-    documents = {id(text): list(each.documents) for text, each in zip(texts, patches, strict=True)}
-    spec = written(config, CONFIG_FILE).entries(*path) | (
-        {"strategicPatches": Node(texts, CONFIG_FILE)} if texts else {}
-    )
+        manifest = manifests.machine_deployment(cluster, pool)
+        config = manifests.talos_config_template(cluster, pool, talos)
+        config_path = ("spec", "template", "spec")
+
+    # The rules get the patches as they were read, so that a finding names the user's file and line.
+    config_spec = dict(written(config, CONFIG_FILE).entries(*config_path))
+    texts = [Node(patch.text, patch.place) for patch in patches]
+    if texts:
+        config_spec["strategicPatches"] = Node(texts, CONFIG_FILE)
+    documents = {id(text): list(patch.documents) for text, patch in zip(texts, patches, strict=True)}
+
+    def documents_of(text: Node) -> list[Node]:
+        if id(text) in documents:
+            return documents[id(text)]
+        return parsed(text)
+
+    is_control_plane = isinstance(pool, ControlPlane)
     successor = Successor(
-        Part(own["kind"], pool.name, written(own["spec"], CONFIG_FILE)),
+        Part(manifest["kind"], pool.name, written(manifest["spec"], CONFIG_FILE)),
         is_control_plane,
         Node(pool.version, CONFIG_FILE),
-        adapter.bootstrap.name,
-        Part(config["kind"], config["metadata"]["name"], Node(spec, CONFIG_FILE)),
+        talos.bootstrap.name,
+        Part(config["kind"], config["metadata"]["name"], Node(config_spec, CONFIG_FILE)),
         cluster.infrastructure[0].templates,
-        provider=adapter.provider,
-        means=replace(means, documents=lambda text: documents[id(text)] if id(text) in documents else parsed(text)),
+        provider=talos.provider,
+        means=replace(means, documents=documents_of),
     )
     if is_control_plane or cluster.control_plane is None:
         return successor
-    above = successor_of(site, cluster, cluster.control_plane, (), means)
-    return replace(successor, control_plane=above)
+    control_plane = successor_of(site, cluster, cluster.control_plane, (), means)
+    return replace(successor, control_plane=control_plane)

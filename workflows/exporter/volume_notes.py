@@ -10,12 +10,15 @@ from workflows.site.volume_levels import declarations_of
 
 
 def doubtful_volumes(site: Site) -> Iterator[str]:
-    """They are no errors, because a machine's disks can themselves be on a storage network."""
+    """Yield a warning for each driver that is declared external, but usually stores its data on the machines.
+
+    That is not an error, because a machine's disks can themselves be on a storage network.
+    """
     drivers = set()
     for cluster in site.enforced:
-        for line in declarations_of(site, cluster):
-            if line.data is Data.EXTERNAL and line.driver and _is_on_the_machines(line.driver):
-                drivers.add(line.driver)
+        for declaration in declarations_of(site, cluster):
+            if declaration.data is Data.EXTERNAL and declaration.driver and _is_on_the_machines(declaration.driver):
+                drivers.add(declaration.driver)
     for driver in sorted(drivers):
         yield (
             f"warning: volumes calls the driver {driver} external, but it usually keeps its data on the machines. "
