@@ -1,9 +1,8 @@
 """Detect a change in YAML that kubectl, kustomize and Helm do not all read alike."""
 
 import re
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import NamedTuple
 
 import yaml
@@ -18,7 +17,8 @@ _FORMS = {
     "this marker of a document": r"^(?:\.\.\.|---\s+[^#\s]|%YAML|%TAG)",
     "this line break": "[\x85\u2028\u2029]|\r(?!$)",
 }
-_PATTERNS = {what: re.compile(pattern) for what, pattern in _FORMS.items()}
+_PATTERNS = {description: re.compile(pattern) for description, pattern in _FORMS.items()}
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _MERGE = "tag:yaml.org,2002:merge"
 
 
@@ -28,56 +28,87 @@ class Ambiguity(NamedTuple):
 
 
 def ambiguous_change(new: str, old: str) -> Ambiguity | None:
-    """Return the first ambiguity that only one of two versions of a file has.
+    """Return the first ambiguity that only one of two versions of a file has."""
+    return _ambiguous_line(new, old) or _ambiguous_merge(new, old)
 
-    Lines are compared as text, so that patches in strings and Helm templates count too.
-    """
-    lines = [Counter(text.split("\n")) for text in (new, old)]
-    changed = (lines[0] - lines[1]) | (lines[1] - lines[0])
+
+def _ambiguous_line(new: str, old: str) -> Ambiguity | None:
+    """Compare the lines as text, so that patches in strings and Helm templates count too."""
+    new_counts = Counter(new.split("\n"))
+    old_counts = Counter(old.split("\n"))
     for text in (new, old):
         for number, line in enumerate(text.split("\n"), 1):
-            if line in changed and not line.lstrip().startswith("#"):
-                for what in (what for what, pattern in _PATTERNS.items() if pattern.search(line)):
-                    return Ambiguity(number, what)
-    now, was = (dict(_overrides(text)) if "<<" in text else {} for text in (new, old))
-    for key in sorted(now.keys() ^ was.keys()):
-        return Ambiguity(now.get(key) or was[key], "a merge key after a key that it sets too")
+            if new_counts[line] == old_counts[line] or line.lstrip().startswith("#"):
+                continue
+            for description, pattern in _PATTERNS.items():
+                if pattern.search(line):
+                    return Ambiguity(number, description)
     return None
+
+
+def _ambiguous_merge(new: str, old: str) -> Ambiguity | None:
+    new_overrides = dict(_overrides(new))
+    old_overrides = dict(_overrides(old))
+    changed = new_overrides.keys() ^ old_overrides.keys()
+    if not changed:
+        return None
+    lines = new_overrides | old_overrides
+    return Ambiguity(lines[min(changed)], "a merge key after a key that it sets too")
 
 
 def _overrides(text: str) -> Iterator[tuple[str, int]]:
     """Yield the two values of each key that a later `<<` sets again, with its line. kubectl lets the merge win."""
-    ahead, seen = [], set()
-    with suppress(yaml.YAMLError):  # a template, or a file that is reported as invalid
-        ahead = list(yaml.compose_all(text, Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader)))
-    for node in ahead:
-        if id(node) in seen or isinstance(node, yaml.ScalarNode):
-            continue
-        seen.add(id(node))
-        if isinstance(node, yaml.SequenceNode):
-            ahead += node.value
-            continue
+    if "<<" not in text:
+        return
+    for mapping in _mappings(text):
         earlier: dict[str, yaml.Node] = {}
-        for key, value in node.value:
-            ahead.append(value)
-            given = _entries(value) if key.tag == _MERGE else {str(key.value): value}
-            for name in given.keys() & earlier.keys() if key.tag == _MERGE else ():
-                yield f"{name} {_source(text, earlier[name])} {_source(text, given[name])}", key.start_mark.line + 1
-            earlier |= given
+        for key, value in mapping.value:
+            if key.tag != _MERGE:
+                earlier[str(key.value)] = value
+                continue
+            merged = _merged_entries(value)
+            for name in merged.keys() & earlier.keys():
+                override = f"{name} {_source(text, earlier[name])} {_source(text, merged[name])}"
+                yield override, key.start_mark.line + 1
+            earlier |= merged
 
 
-def _entries(merged: yaml.Node) -> dict[str, yaml.Node]:
-    """Return the entries that a merge key brings, also those that it has merged itself."""
-    found: dict[str, yaml.Node] = {}
-    ahead, seen = [merged], set()
-    for node in ahead:
-        if id(node) not in seen and isinstance(node, yaml.SequenceNode):
-            ahead += node.value
-        elif id(node) not in seen and isinstance(node, yaml.MappingNode):
-            ahead += [value for key, value in node.value if key.tag == _MERGE]
-            found = {str(key.value): value for key, value in node.value if key.tag != _MERGE} | found
-        seen.add(id(node))
-    return found
+def _mappings(text: str) -> Iterator[yaml.MappingNode]:
+    """Yield each mapping of a file once, however many aliases refer to it."""
+    try:
+        pending = deque(yaml.compose_all(text, Loader=_LOADER))
+    except yaml.YAMLError:
+        return  # a template, or a file that is reported as invalid
+    visited = set()
+    while pending:
+        node = pending.popleft()
+        if node in visited:
+            continue
+        visited.add(node)
+        if isinstance(node, yaml.SequenceNode):
+            pending.extend(node.value)
+        elif isinstance(node, yaml.MappingNode):
+            yield node
+            pending.extend(value for _, value in node.value)
+
+
+def _merged_entries(merged: yaml.Node) -> dict[str, yaml.Node]:
+    """Return the entries that a merge key adds, including those of nested merges. The nearest mapping wins."""
+    entries: dict[str, yaml.Node] = {}
+    pending = deque([merged])
+    visited = set()
+    while pending:
+        node = pending.popleft()
+        if node in visited:
+            continue
+        visited.add(node)
+        if isinstance(node, yaml.SequenceNode):
+            pending.extend(node.value)
+        elif isinstance(node, yaml.MappingNode):
+            pending.extend(value for key, value in node.value if key.tag == _MERGE)
+            direct = {str(key.value): value for key, value in node.value if key.tag != _MERGE}
+            entries = direct | entries
+    return entries
 
 
 def _source(text: str, node: yaml.Node) -> str:

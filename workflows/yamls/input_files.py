@@ -1,6 +1,4 @@
-"""Read rollout.yaml and patch files, accepting byte order marks and CRLF, within the size limits in
-docs/configuration.md.
-"""
+"""Read rollout.yaml and patch files within the documented size limits. Byte order marks and CRLF are accepted."""
 
 import codecs
 import re
@@ -38,18 +36,14 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
 
     `before` is the number of lines that precede the text in its file, and is added to the line numbers.
     """
-    start, budget = Place(path, before + 1), Budget()
+    start = Place(path, before + 1)
+    budget = Budget()
     budget.left = MAX_VALUES
     try:
-        found = list(documents(text, path, before, budget))
+        roots = list(documents(text, path, before, budget))
     except NotYaml as error:
-        line = "".join(text.split("\n")[error.place.line - before - 1 :][:1])
-        if re.match(r" *\t", line):
-            raise NotYaml(error.place, "the line is indented with a tab; use spaces") from error
-        if "mapping values are not allowed" in str(error) and line.count(": ") > 1:
-            raise NotYaml(error.place, f"{error}; quote a value that contains ': '") from error
-        if re.search(r": +!", line):
-            raise NotYaml(error.place, f"{error}; quote a value that starts with '!'") from error
+        if explanation := _explain(error, _line_at(text, error.place.line - before)):
+            raise NotYaml(error.place, explanation) from error
         raise
     except TooMany as error:
         raise OverLimit(start, f"too large: the limit is {MAX_VALUES:,} values") from error
@@ -57,8 +51,24 @@ def parse(text: str, path: str, before: int = 0) -> list[Node]:
         raise _too_deep(start) from error
     except UnicodeEncodeError as error:
         raise NotYaml(start, "a character that UTF-8 cannot encode") from error
-    _check_expanded(found, start)
-    return found
+    _check_expanded(roots, start)
+    return roots
+
+
+def _line_at(text: str, number: int) -> str:
+    remaining = text.split("\n")[number - 1 :]
+    return remaining[0] if remaining else ""  # the parser can fail after the last line
+
+
+def _explain(error: NotYaml, line: str) -> str | None:
+    """Return a clearer message if the line has a common mistake."""
+    if re.match(r" *\t", line):
+        return "the line is indented with a tab; use spaces"
+    if "mapping values are not allowed" in str(error) and line.count(": ") > 1:
+        return f"{error}; quote a value that contains ': '"
+    if re.search(r": +!", line):
+        return f"{error}; quote a value that starts with '!'"
+    return None
 
 
 def _check_expanded(level: list[Node], start: Place) -> None:
@@ -68,11 +78,14 @@ def _check_expanded(level: list[Node], start: Place) -> None:
     """
     characters = 0
     for _ in range(MAX_LEVELS):
-        below: list[Node] = []
+        children: list[Node] = []
         for node in level:
-            below += [*node.entries().values(), *node.items()]
-            characters += len(node.value) if isinstance(node.value, str) else sum(map(len, node.entries()))
-        level = below
+            children += [*node.entries().values(), *node.items()]
+            if isinstance(node.value, str):
+                characters += len(node.value)
+            else:
+                characters += sum(len(key) for key in node.entries())
+        level = children
     if level:
         raise _too_deep(level[0].place)
     if characters > MAX_BYTES:

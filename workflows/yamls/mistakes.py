@@ -1,6 +1,7 @@
 """Turn pydantic validation errors into readable messages with the line, key, and actual and expected value."""
 
 from collections.abc import Mapping, Sequence
+from operator import itemgetter
 from typing import Any
 
 from pydantic import BaseModel, ValidationError
@@ -34,56 +35,80 @@ def mistakes(
     A value that is used in several places is reported once, at its definition. `forms` maps a regex pattern to its
     description. `nested` maps a key that users often put one level too high to its correct parent.
     """
-    found: dict[tuple[Place, str], str] = {}
+    messages: list[tuple[Place, str]] = []
+    reported = set()
     for problem in sorted(error.errors(), key=lambda problem: len(problem["loc"])):
-        node, path = _found(root, problem["loc"])
-        place, key, complaint = node.place, problem["loc"][-1:], _complaint(problem, node, model, forms, nested or {})
-        found.setdefault((place, f"{key} {complaint}"), f"{place.path}:{place.line}: {path}: {complaint}")
-    return [found[each] for each in sorted(found, key=lambda each: each[0])]
+        node, path = _locate(root, problem["loc"])
+        complaint = _complaint(problem, node, model, forms, nested or {})
+        last_key = problem["loc"][-1:]
+        identity = (node.place, last_key, complaint)
+        if identity not in reported:
+            reported.add(identity)
+            messages.append((node.place, f"{path}: {complaint}"))
+    messages.sort(key=itemgetter(0))
+    return [f"{place.path}:{place.line}: {message}" for place, message in messages]
 
 
 def _complaint(
     problem: Any, node: Node, model: type[BaseModel], forms: Mapping[str, str], nested: Mapping[str, str]
 ) -> str:
-    kind, context = problem["type"], problem.get("ctx", {})
+    kind = problem["type"]
+    context = problem.get("ctx", {})
     if kind == "missing":
         return "missing"
     if kind == "value_error":
         return str(context["error"])
     if kind == "extra_forbidden":
-        known = _keys_at(model, problem["loc"][:-1])
-        if (parent := nested.get(problem["loc"][-1])) in known:
-            return f"unknown key here; move it under `{parent}`"
-        return "unknown key" + (did_you_mean(str(problem["loc"][-1]), known) or f", expected one of {', '.join(known)}")
+        *parents, key = problem["loc"]
+        return _unknown_key(str(key), _keys_at(model, parents), nested)
+
     if kind == "model_type":
-        known = _keys_at(model, problem["loc"])
-        return f"seen {_seen(problem['input'])}, expected a mapping; its keys are {', '.join(known)}"
-    expected = forms[context["pattern"]] if kind == "string_pattern_mismatch" else EXPECTED[kind].format(**context)
-    seen = node.typed if kind == "string_type" and node.typed else _seen(problem["input"])
+        expected = f"a mapping; its keys are {', '.join(_keys_at(model, problem['loc']))}"
+    elif kind == "string_pattern_mismatch":
+        expected = forms[context["pattern"]]
+    else:
+        expected = EXPECTED[kind].format(**context)
+    # Show what the user typed: YAML has already turned a version such as 1.10 into the number 1.1.
+    seen = node.typed if kind == "string_type" and node.typed else _describe(problem["input"])
     return f"seen {seen}, expected {expected}"
 
 
-def _seen(value: Any) -> str:
-    if value is None or isinstance(value, bool):
-        return {None: "nothing", True: "true", False: "false"}[value]
-    if isinstance(value, dict | list):
-        return "a mapping" if isinstance(value, dict) else "a list"
+def _unknown_key(key: str, valid_keys: list[str], nested: Mapping[str, str]) -> str:
+    parent = nested.get(key)
+    if parent in valid_keys:
+        return f"unknown key here; move it under `{parent}`"
+    if hint := did_you_mean(key, valid_keys):
+        return f"unknown key{hint}"
+    return f"unknown key, expected one of {', '.join(valid_keys)}"
+
+
+def _describe(value: object) -> str:
+    if value is None:
+        return "nothing"
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, dict):
+        return "a mapping"
+    if isinstance(value, list):
+        return "a list"
     return repr(value)
 
 
-def _found(root: Node, keys: Keys) -> tuple[Node, str]:
+def _locate(root: Node, keys: Keys) -> tuple[Node, str]:
     """Return the YAML node nearest to a pydantic error location, and its dotted path.
 
     A list index that does not exist in the file is left out of the path. This happens if the user wrote a single value
     where the model has a one-item list.
     """
-    here, path = root, ""
+    node = root
+    path = ""
     for key in keys:
-        below, absent = here.nearest(key)
-        if not (absent and isinstance(key, int)):
-            path += f"[{key}]" if isinstance(key, int) else f".{key}"
-        here = below
-    return here, path.removeprefix(".") or "the file"
+        node, absent = node.nearest(key)
+        if not isinstance(key, int):
+            path += f".{key}"
+        elif not absent:
+            path += f"[{key}]"
+    return node, path.removeprefix(".") or "the file"
 
 
 def _keys_at(model: type[BaseModel], keys: Keys) -> list[str]:

@@ -20,6 +20,9 @@ except ImportError:
 _PLAIN = re.compile(r"[A-Za-z/](?:[\w.,/()=<>@+-]|:(?!\s|$)| (?![\s#]|$))*", re.ASCII)
 """Matches a string that needs no quotes: it starts with a letter or '/', and has no ': ', ' #' or trailing space."""
 
+_UNFIT_FOR_A_BLOCK = re.compile(r"[ \t]\n|[ \t]$|^\s|\r|[^\x20-\x7e\n]")
+"""Matches what a literal block could hide: leading or trailing white space, and anything but printable ASCII."""
+
 _RESERVED = frozenset({"y", "n", "yes", "no", "on", "off", "true", "false", "null"})
 
 
@@ -37,16 +40,16 @@ def is_plain(text: str) -> bool:
 
 @lru_cache(4096)
 def _style(text: str) -> str | None:
-    if "\n" in text and not re.search(r"[ \t]\n|[ \t]$|^\s|\r|[^\x20-\x7e\n]", text):
+    if "\n" in text and not _UNFIT_FOR_A_BLOCK.search(text):
         return "|"
     return None if is_plain(text) else '"'
 
 
-def _text(_: _Dumper, text: str) -> yaml.ScalarNode:
+def _represent_string(_: _Dumper, text: str) -> yaml.ScalarNode:
     return yaml.ScalarNode("tag:yaml.org,2002:str", text, style=_style(text))
 
 
-_Dumper.add_representer(str, _text)
+_Dumper.add_representer(str, _represent_string)
 
 
 def dump(document: Any) -> str:
