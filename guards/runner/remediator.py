@@ -31,6 +31,7 @@ from guards.kube.lease.lock import Lost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
+from guards.probes.prober import SLOW
 from guards.runner.session import LeaseSession
 from guards.talos.ports import BadCredential, Channel, NoCredential, Refused, TalosError, TalosMachines, Unproven
 
@@ -133,8 +134,8 @@ class Remediator:
         """
         try:
             with self._channel(order) as channel:
-                answers = self._answers = self.talos.ask(targets(poll, self.step))
-                order, snapshot = self._again(order, poll.run_state, answers)
+                snapshot, answers = self._fresh_evidence(poll)
+                order, snapshot = self._again(order, poll.run_state, snapshot, answers)
                 latest = replace(poll, snapshot=snapshot)
                 pool = next(p for p in snapshot.pools_of(order.machine.scope) if p.name == order.machine.pool)
                 self._fence(order, pool)
@@ -173,12 +174,22 @@ class Remediator:
         finally:
             channel.close()
 
-    def _again(self, order: Order, run_state: RunState, answers: Round) -> tuple[Order, Snapshot]:
-        """Reread the cluster, and confirm that a planned reboot or delete is still the right action.
+    def _fresh_evidence(self, poll: Poll) -> tuple[Snapshot, Round]:
+        """Ask the machines, and reread the cluster."""
+        self._answers = self.talos.ask(targets(poll, self.step))
+        began_at = self.clock.now()
+        snapshot = self.relist()
+        if snapshot.taken_at - began_at > SLOW:
+            # Slow preconditions were followed by new lists. The answers must be as recent, or they would expire.
+            self._answers = self.talos.ask(targets(poll, self.step))
+        return snapshot, self._answers
+
+    def _again(self, order: Order, run_state: RunState, snapshot: Snapshot, answers: Round) -> tuple[Order, Snapshot]:
+        """Confirm on fresh evidence that a planned reboot or delete is still the right action.
 
         Raise Withheld if the decision has changed, or if the machine has rebooted meanwhile.
         """
-        poll = advance(run_state, self.relist(), self.parameters)
+        poll = advance(run_state, snapshot, self.parameters)
         poll = replace(poll, run_state=note_answers(poll.run_state, answers, (order.machine,), poll.now))
         advice = advise(poll, self.session.fence.lease_state, self.step, answers)
         again = advice.order

@@ -10,18 +10,23 @@ from guards.runner.loop import Poller
 from guards.shared.workload_access import LOCAL_VOLUMES
 from guards.simulator import faults
 from guards.simulator.timing import NEVER
+from tests.support.remediation.successors import REMEDIATING, hung_successor
 from tests.support.rollouts.lab import Lab
 from tests.support.storage.cloudnativepg import World, on
 
 pytestmark = pytest.mark.thorough
 
 
-def run_slowly(lab, monkeypatch, seconds=25, world=None, until=None):
+def read_slowly(lab, monkeypatch, seconds, world=None):
     def session(*_):
         lab.advance(seconds)
         return nullcontext((world or World()).account(LOCAL_VOLUMES))
 
     monkeypatch.setattr(WorkloadCluster, "session", session)
+
+
+def run_slowly(lab, monkeypatch, seconds=25, world=None, until=None):
+    read_slowly(lab, monkeypatch, seconds, world)
     return lab.run(500, until=until or (lambda: lab.grants), scope="workers", preconditions="localVolumes")
 
 
@@ -93,3 +98,11 @@ def test_stalled_pod_does_not_take_cached_results_for_new_ones(monkeypatch):
     lab.stall("w")
     run_slowly(lab, monkeypatch, 0, until=lambda: polled)
     assert polled[0].probed.at == cached[0].probed.at
+
+
+@pytest.mark.parametrize("seconds", [12, 40])
+def test_slow_read_does_not_disable_remediation(monkeypatch, seconds):
+    lab = hung_successor("w")
+    read_slowly(lab, monkeypatch, seconds)
+    lab.run(2400, until=lambda: lab.deletes_by_api, scope="workers", preconditions="localVolumes", **REMEDIATING)
+    assert (len(lab.reboots), len(lab.deletes_by_api)) == (1, 1)
