@@ -19,7 +19,7 @@ from guards.shared.canary import parse_canary
 from guards.shared.check_specs import decode
 from guards.shared.durations import parse_duration
 from guards.shared.hooks import parse_hooks
-from guards.shared.preconditions import parse_probes, valid_waiver
+from guards.shared.preconditions import WORKLOADS, parse_probes, valid_waiver
 from guards.shared.stages import Stage
 from guards.shared.storage import parse_storage
 from guards.shared.text import described, did_you_mean
@@ -402,6 +402,11 @@ class Parameters(BaseModel):
     def acknowledges(self) -> bool:
         """Whether the run may follow a failed one. Whoever repairs or names a machine knows of the failure."""
         return self.acknowledge or self.repair or bool(self.repair_machines)
+
+    @property
+    def compares_workloads(self) -> bool:
+        """Whether `preconditions.workloads` is on, and not waived as a whole."""
+        return self.enforce and WORKLOADS in self.preconditions.split(",") and "workload" not in self.waive
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""

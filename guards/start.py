@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from guards.checks.heartbeats import HeartbeatMonitor
     from guards.checks.monitor import Monitor
     from guards.runner.backstop import Surroundings
+    from guards.workloads.monitor import WorkloadMonitor
 
 
 def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
@@ -116,6 +117,8 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
         environment = replace(environment, tools=_tools(parameters, client, stop))
     if command.verb in ("preflight", *SCOPES, WAIT):
         environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
+    if command.verb in (*SCOPES, WAIT) and parameters.compares_workloads:
+        environment = replace(environment, workloads=_workloads(parameters, client, environment.tools, stop))
     return int(run_step(command.verb, environment, parameters).exit)
 
 
@@ -170,6 +173,14 @@ def _heartbeats(parameters: Parameters, client: Client, stop: threading.Event) -
         return HeartbeatMonitor(partial(list_leases, workload), client, client.wake)
 
     return lambda: monitor().follow(stop) if mark.exists() else None
+
+
+def _workloads(parameters: Parameters, client: Client, tools: Tools, stop: threading.Event) -> "WorkloadMonitor":
+    from guards.workloads.monitor import WorkloadMonitor, sessions_of
+
+    monitor = WorkloadMonitor(sessions_of(parameters, tools.secrets), parameters, client, client.wake)
+    monitor.start(stop)
+    return monitor
 
 
 def _tools(parameters: Parameters, client: Client, stop: threading.Event) -> Tools:

@@ -31,6 +31,7 @@ nav:
   - Set up:
       - docs/storage.md
       - docs/checks.md
+      - docs/workloads.md
       - docs/scheduling.md
       - docs/alerts.md
       - docs/gitops.md

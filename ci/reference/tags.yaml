@@ -8,6 +8,10 @@ approval:
 back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.
+baseline:
+  means: The run reads [what works on the next machine](workloads.md), or cannot read it. The tag also marks a machine whose
+    workloads are not compared, because it was down or went without a permit.
+  do: Usually nothing. If the read fails, check the workload cluster's API server, or run `capi-rollout connect`.
 budget:
   means: No further machine may go down. An unavailable machine, a permit or an earlier pool uses the budget.
   do: Wait. If a machine stays unavailable, `capi-rollout explain` shows why.
@@ -137,6 +141,10 @@ unpermitted:
 unused-permit:
   means: The controller does not use its permit, and a back-off does not explain that.
   do: Fix the error in the message, or read the controller's log with the printed command.
+workload:
+  means: Something that worked on a replaced Node [does not work yet](workloads.md), or has not yet worked for 30 seconds.
+  do: Wait while the new Node starts its pods. Otherwise fix the named pod, or revert the commit. If the loss is intended, run the
+    printed `gate skip --workloads` command.
 
 # Preconditions
 disruption-budget:

@@ -114,6 +114,8 @@ def _replacements(
     for record in records:
         if record.departed_at is None:
             continue  # its machine is counted below
+        if record.checked and record.available_at:
+            continue  # its data is safe, and it waits only for workloads
         is_filled = record.scale_down or (record.successor and record.was_ready)
         lacks_a_worker = record.scope is Scope.WORKERS and record.gone_at and not is_filled
         if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _awaits_upgrade(snapshot, pool, record):

@@ -12,6 +12,7 @@ from guards.core.heartbeats import Heartbeats
 from guards.core.outcomes import Probed
 from guards.core.permits import Gate
 from guards.core.readings import Reading
+from guards.core.workloads import WorkloadReadings
 from guards.parameters import Role, Scope
 from guards.shared import resources
 from guards.shared.check_specs import Check
@@ -452,6 +453,7 @@ class Snapshot(Facts):
     probed: Probed = field(default_factory=Probed)
     heartbeats: Heartbeats | None = None
     """The Node Leases. None unless the cluster is connected."""
+    workloads: WorkloadReadings = field(default_factory=WorkloadReadings)
 
     def pools_of(self, scope: Scope) -> tuple[Pool, ...]:
         return tuple(pool for pool in self.pools if pool.scope is scope)

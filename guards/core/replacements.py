@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
+from guards.core.workloads import Baseline
 from guards.parameters import Role, Scope
 
 
@@ -83,8 +84,17 @@ class Replacement:
     """
     pending: tuple[Departure, ...] = ()
     """The removed Machines whose `afterMachine` hooks have yet to succeed."""
+    baseline: Baseline | None = None
+    """What worked on the first machine that this replacement has removed. None if that was not read, or is given up."""
+    checked: bool = False
+    """Whether the hooks, the soak time and the checks have passed, while the baseline does not work yet."""
     waiting_for: str = ""
     """A description of what the replacement is waiting for, for display only."""
+
+    @property
+    def awaits_only_workloads(self) -> bool:
+        """Whether it would be complete without its baseline. The rules about data then treat it as closed."""
+        return self.checked and self.available_at is not None
 
     @property
     def scope(self) -> Role:
@@ -105,9 +115,9 @@ class Replacement:
         hooks = f"the afterMachine hooks of {machines} and " if machines else ""
         if self.scale_down:
             return f"{hooks}any checks after {self}"
-        return (
-            f"{hooks}any soak time and checks of {self.successor or f'the successor of {self.departed or self.name}'}"
-        )
+        workloads = f"the wait for the workloads of {self.baseline.node} and " if self.baseline else ""
+        successor = self.successor or f"the successor of {self.departed or self.name}"
+        return f"{hooks}{workloads}any soak time and checks of {successor}"
 
     def owes_hooks(self, machine: str) -> bool:
         """Return whether this machine's `afterMachine` hooks have yet to succeed."""

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from guards.core.workloads import Baseline
 from guards.shared.durations import format_duration
 from guards.shared.hooks import Phase
 from guards.shared.remedies import Remedy
@@ -103,6 +104,8 @@ class Preparation:
     """The end of the `stableFor` period that this disturbance restarted."""
     needs_a_person: bool = False
     """Whether the repeats are used up, and nothing else holds the machine."""
+    baseline: Baseline | None = None
+    """What worked on the machine's Node before the first call."""
 
     @property
     def is_stale(self) -> bool:

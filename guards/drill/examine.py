@@ -37,6 +37,8 @@ from guards.shared.preconditions import PER_MACHINE, is_waived, parse_probes
 from guards.shared.sentences import advised
 from guards.shared.trials import ROWS
 from guards.shared.workload_access import KUBECONFIGS, connected_key
+from guards.workloads.monitor import sessions_of
+from guards.workloads.reader import require_access
 
 AT_ONCE = 4
 MOST = 5
@@ -130,7 +132,7 @@ class Drill:
 
 
 def evaluations(parameters: Parameters, management: Connection, secrets: Secrets) -> dict[str, Callable[[], Outcome]]:
-    """Return the evaluation of each check, and of the access to heartbeats if the cluster is connected."""
+    """Return the evaluation of each check, and of the access to heartbeats and workloads where a run needs it."""
     cluster = parameters.cluster_namespace, parameters.cluster_name
 
     def heartbeats() -> Outcome:
@@ -139,8 +141,18 @@ def evaluations(parameters: Parameters, management: Connection, secrets: Secrets
         except UNREADABLE as error:
             return Outcome(State.UNKNOWN, str(error))
 
+    def workloads() -> Outcome:
+        try:
+            with sessions_of(parameters, secrets)() as client:
+                require_access(client)
+        except UNREADABLE as error:
+            return Outcome(State.UNKNOWN, f"{error}; if access is missing, run `{CONNECT}`")
+        return Outcome(State.PASSING, "may read the pods and their owners")
+
     connected = parameters.enforce and secrets(KUBECONFIGS, connected_key(*cluster)) is not None
     found: dict[str, Callable[[], Outcome]] = {"heartbeats": heartbeats} if connected else {}
+    if parameters.compares_workloads:
+        found["precondition workloads"] = workloads
     return found | {f"check {e}": Evaluator(e, *cluster, management, secrets) for e in decode(parameters.checks)}
 
 

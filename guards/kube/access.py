@@ -33,6 +33,12 @@ class Kind:
     group: str
     plural: str
     versions: tuple[str, ...]
+    field_selector: str = ""
+    """It limits a list of this kind."""
+
+    def where(self, field: str, value: str) -> "Kind":
+        """Return the kind for a list of only those objects that have this value, which must be a Kubernetes name."""
+        return replace(self, field_selector=f"{field}={value}")
 
     @property
     def resource(self) -> str:

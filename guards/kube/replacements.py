@@ -6,8 +6,9 @@ from datetime import datetime
 from pydantic.alias_generators import to_camel
 
 from guards.core.replacements import Cause, Departure, Records, Replacement
+from guards.core.workloads import Baseline, Workload
 from guards.kube.errors import Malformed
-from guards.kube.fields import describe, flag, instant, items, mapping, required, text
+from guards.kube.fields import describe, flag, instant, items, mapping, required, text, texts, whole
 from guards.kube.ports import Object
 
 
@@ -41,7 +42,35 @@ def _replacement(item: Object, name: str, entry: Object) -> Replacement:
         available_at=instant(entry, "availableAt"),
         permitted=_departure(permitted) if (permitted := mapping(entry, "permitted")) else None,
         pending=tuple(map(_departure, items(entry, "pending"))),
+        baseline=_baseline(mapping(entry, "baseline"), opened_at),
+        checked=flag(entry, "checked"),
         waiting_for=text(entry, "waitingFor"),
+    )
+
+
+def _baseline(entry: Object, opened_at: datetime) -> Baseline | None:
+    if not entry:
+        return None
+    return Baseline(
+        node=required(entry, "node"),
+        hostname=text(entry, "hostname"),
+        read_at=instant(entry, "readAt") or opened_at,
+        workloads=tuple(map(_workload, items(entry, "workloads"))),
+        omitted=whole(entry, "omitted") or 0,
+    )
+
+
+def _workload(entry: Object) -> Workload:
+    return Workload(
+        kind=required(entry, "kind"),
+        namespace=required(entry, "namespace"),
+        name=required(entry, "name"),
+        ready=whole(entry, "ready") or 0,
+        broken=whole(entry, "broken") or 0,
+        labels=texts(entry, "labels"),
+        resources=texts(entry, "resources"),
+        template=text(entry, "template"),
+        selector=text(entry, "selector"),
     )
 
 
@@ -65,15 +94,17 @@ def record_fields(records: Records) -> Object:
     }
 
 
-def _entry(record: Replacement | Departure) -> Object:
-    values = {to_camel(each.name): getattr(record, each.name) for each in fields(record) if each.name != "name"}
+def _entry(record: Replacement | Departure | Baseline | Workload) -> Object:
+    values = {to_camel(field.name): getattr(record, field.name) for field in fields(record)}
+    if isinstance(record, Replacement):
+        del values["name"]  # it is the key of the entry
     return {key: _plain(value) for key, value in values.items() if value}
 
 
 def _plain(value: object) -> object:
     if isinstance(value, tuple):
         return list(map(_plain, value))
-    if isinstance(value, Departure):
+    if isinstance(value, Departure | Baseline | Workload):
         return _entry(value)
     return timestamp(value) if isinstance(value, datetime) else str(value) if isinstance(value, str) else value
 

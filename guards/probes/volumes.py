@@ -72,6 +72,19 @@ def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
                 remedies=advice.answers(question, policy),
             )
     yield from _outcomes(context, pool, "local-volume", context.once(_single_claims))
+    yield from _claims_to_be_stranded(context, pool, result)
+
+
+def _claims_to_be_stranded(context: Context, pool: Pool, volumes: Unguarded) -> Iterator[Outcome]:
+    """Warn of each disposable claim. A comparison of workloads notices only those that a pod uses at that time."""
+    machine_of = {machine.node: machine.name for machine in living(context.snapshot.machines_in(pool))}
+    for bound in volumes.disposable:
+        claim = bound.volume.claim
+        for node in sorted(bound.nodes & machine_of.keys()):
+            text = f"claim {claim} stays bound to its disposable volume on Node {node}"
+            text += ", so delete the claim if its pod does not start after the replacement"
+            machine = machine_of[node]
+            yield Outcome("local-volume", Status.SKIPPED, pool.reference, claim, text, machine, is_warning=True)
 
 
 def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
 from guards.core.explain.certificates import expiry_note
+from guards.core.gate.queries import workload_queries
 from guards.core.heartbeats import Heartbeats
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -17,6 +18,7 @@ from guards.core.rollout.messages.machine_events import Observed, changes, obser
 from guards.core.rollout.messages.notifications import waiting
 from guards.core.rollout.rules.waiting import with_waits
 from guards.core.verdict import Result, Verdict
+from guards.core.workloads import WorkloadSource
 from guards.exits import Exit
 from guards.kube.access import Kind
 from guards.kube.capi.events import announce_wait
@@ -62,6 +64,7 @@ class Poller:
     """
     heartbeats: Callable[[], Heartbeats | None] = lambda: None
     boot: Callable[[], Boot | None] = lambda: None
+    workloads: WorkloadSource | None = None
     _changed: frozenset[Kind] = field(default_factory=frozenset)
     _unreachable_since: datetime | None = None
     _errors: set[Exit] = field(default_factory=set)
@@ -123,6 +126,8 @@ class Poller:
 
     def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
         snapshot = self._probed(self.prober, kinds, fresh=fresh) if self.prober else self.observer.poll(kinds)
+        if self.workloads:
+            snapshot = replace(snapshot, workloads=self.workloads.readings())
         snapshot = replace(snapshot, boot=boot) if (boot := self.boot()) else snapshot
         return replace(snapshot, heartbeats=found) if (found := self.heartbeats()) else snapshot
 
@@ -273,8 +278,10 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
 def rest(poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = bool) -> None:
     """Sleep for `period`, or until a watched Kubernetes object changes, and keep renewing the Lease meanwhile.
 
-    Also return early if `changed()` is true after a renewal.
+    Also return early if `changed()` is true after a renewal. The workloads that the next poll needs are read meanwhile.
     """
+    if poller.workloads:
+        poller.workloads.ask(workload_queries(poll))
     while period > timedelta(0):
         part = min(period, session.renew_every)
         if poller.wait(part):

@@ -33,15 +33,20 @@ PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
 }
 """The probes whose outcomes hold a rollout only at a machine that may have the data, each with its rules."""
 PER_MACHINE_RULES = tuple(rule for rules in PER_MACHINE.values() for rule in rules)
+WORKLOADS = "workloads"
+"""The entry of the run parameter for `preconditions.workloads`. It is no probe, as it is read in the background."""
+WAIVABLE = (*PRECONDITIONS, "workload")
 
 
 def parse_probes(text: str) -> dict[Probe, str]:
     """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
     found = {}
     for entry in filter(None, text.split(",")):
+        if entry == WORKLOADS:
+            continue
         match = _ENTRY.fullmatch(entry)
         if not match or match[1] not in set(Probe):
-            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}")
+            raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS}")
         found[Probe(match[1])] = match[2] or ""
     return found
 
@@ -49,8 +54,8 @@ def parse_probes(text: str) -> dict[Probe, str]:
 def valid_waiver(text: str) -> str:
     """Return the text if it is RULE or RULE/NAME. Raises ValueError."""
     match = _WAIVER.fullmatch(text)
-    if not match or match[1] not in PRECONDITIONS:
-        rules = ", ".join(PRECONDITIONS)
+    if not match or match[1] not in WAIVABLE:
+        rules = ", ".join(WAIVABLE)
         raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
     return text
 

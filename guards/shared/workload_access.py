@@ -37,6 +37,8 @@ STORAGE_SYSTEMS = (
 """What `preconditions.allVolumes` also needs, to see a system without volumes even while its pods are gone."""
 DISRUPTION_BUDGETS = (Grant("policy", ("poddisruptionbudgets",), ("list",)), Grant("", ("pods",), ("list",)))
 """What `preconditions.disruptionBudgets` needs."""
+WORKLOADS = (*LOCAL_VOLUMES, Grant("apps", ("daemonsets", "deployments", "statefulsets"), ("list",)))
+"""What `preconditions.workloads` needs."""
 
 
 def connected_key(namespace: str, cluster: str) -> str:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from guards.core.heartbeats import Heartbeats
 from guards.core.readings import Reading
+from guards.core.workloads import WorkloadSource
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.probes.context import Tools
@@ -37,3 +38,5 @@ class Environment:
     """
     heartbeats: Callable[[], Heartbeats | None] = lambda: None
     """A non-blocking function that returns the latest Node Leases, or None if the cluster is not connected."""
+    workloads: WorkloadSource | None = None
+    """The reader for `preconditions.workloads`. Without one, that precondition never passes."""

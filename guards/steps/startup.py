@@ -53,6 +53,7 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     poller = Poller(observer, environment.clock, environment.journal, prober)
     if parameters.enforce:
         poller.heartbeats, poller.boot = environment.heartbeats, environment.clock.boot
+        poller.workloads = environment.workloads
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller

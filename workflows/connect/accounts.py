@@ -12,6 +12,7 @@ from guards.shared.workload_access import (
     KUBECONFIGS,
     LOCAL_VOLUMES,
     STORAGE_SYSTEMS,
+    WORKLOADS,
     Grant,
     storage_secret,
 )
@@ -75,6 +76,7 @@ def _reads(site: Site, cluster: Cluster) -> Iterator[Grant]:
         yield from DISRUPTION_BUDGETS if budgets and budgets.secret == KUBECONFIGS else ()
         yield from (*EXTERNAL_CEPHS, *LOCAL_VOLUMES) if site.preconditions.local_volumes else ()
         yield from STORAGE_SYSTEMS if site.preconditions.all_volumes else ()
+        yield from WORKLOADS if site.preconditions.workloads else ()
 
 
 def _of_check(check: ObjectCheck) -> Iterator[Grant]:

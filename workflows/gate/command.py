@@ -113,8 +113,11 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Print the effect and risks; change nothing.")] = False,
     yes: Yes = False,
+    workloads: Annotated[
+        bool, typer.Option("--workloads", help="Skip only the wait for the old Node's workloads, and keep the rest.")
+    ] = False,
 ) -> None:
-    """Close an open replacement without its hooks, soak time and checks, or skip only one machine's hooks.
+    """Close an open replacement without its hooks, soak time and checks, or skip only its workloads or some hooks.
 
     Asks for confirmation. Exits with code 3, and changes nothing, if the replacement is gone or has changed.
     """
@@ -124,7 +127,9 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
     for flag, value in (("--replacement", replacement), ("--hooks-of", hooks_of), ("--since", since)):
         if value == "":
             raise Problem(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
-    asked = Skip(replacement, hooks_of or "", since or "")
+    if workloads and hooks_of:
+        raise Problem(Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each")
+    asked = Skip(replacement, hooks_of or "", since or "", workloads)
     with _change(which, "") as change:
         _print(change.skip(asked, partial(ask, yes=yes or dry_run), dry_run=dry_run))
 

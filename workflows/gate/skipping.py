@@ -1,8 +1,9 @@
-"""What `gate skip` discards: an open replacement, or the pending `afterMachine` hooks of one of its machines."""
+"""What `gate skip` discards: an open replacement, its baseline, or the `afterMachine` hooks of one of its machines."""
 
 from dataclasses import dataclass
 
 from guards.core.explain.skipping import only_closing, skipping_hooks
+from guards.core.gate.conditions.comparisons import accepting_the_loss
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -26,6 +27,8 @@ class Skip:
     """The machine whose hooks are dropped. If empty, the whole record is."""
     since: str = ""
     """The `Replacement.since` that the operator has seen. If empty, any is accepted."""
+    workloads: bool = False
+    """Whether only the record's baseline is dropped."""
 
 
 def record_of(gate: Gate, skip: Skip) -> Replacement:
@@ -38,6 +41,8 @@ def record_of(gate: Gate, skip: Skip) -> Replacement:
     if skip.hooks_of and not record.owes_hooks(skip.hooks_of):
         pending = few(each.machine for each in record.pending) or "none"
         raise NotApplicable(f"{record} has no pending afterMachine hooks of {skip.hooks_of} (pending: {pending})")
+    if skip.workloads and not (record.baseline and record.departed_at):
+        raise NotApplicable(f"{record} does not wait for workloads")
     return record
 
 
@@ -46,6 +51,9 @@ def question(poll: Poll, record: Replacement, skip: Skip) -> str:
     if skip.hooks_of:
         remedy = skipping_hooks(poll, record, skip.hooks_of)
         rest = "No run repeats those hooks. Any soak time and checks still follow."
+    elif skip.workloads:
+        remedy = accepting_the_loss(poll, record)
+        rest = "The next machine may then go, and is compared on its own."
     else:
         remedy = only_closing(poll, record)
         rest = "The next machine may then go as soon as its own checks, if it has any, pass."
@@ -63,6 +71,17 @@ def skipped(gate: Gate, skip: Skip) -> Object:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
         entry = {key: value for key, value in entries[name].items() if key != "availableAt"}
         entries[name] = entry | {"pending": [e for e in items(entry, "pending") if e["machine"] != skip.hooks_of]}
+    elif skip.workloads:
+        entries[name] = {key: value for key, value in entries[name].items() if key != "baseline"}
     else:
         del entries[name]
     return with_status(gate, {"replacements": entries})
+
+
+def confirmation(record: Replacement, skip: Skip) -> str:
+    """Return what the command prints once it has written the RolloutPermit."""
+    if skip.hooks_of:
+        return f"Skipped the afterMachine hooks of {skip.hooks_of}"
+    if skip.workloads:
+        return f"Skipped the wait for workloads after {record}"
+    return f"Closed {record}"

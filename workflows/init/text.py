@@ -35,6 +35,7 @@ preconditions:               # verified before each permit: docs/checks.md#preco
   references: true           # the referenced templates exist
   localVolumes: true         # no machine has a node-local volume that `storage` does not cover; needs `connect`
   allVolumes: true           # `storage` or `volumes` accounts for every bound volume: docs/storage.md
+  workloads: true            # what worked on a replaced Node works again before the next one goes; needs `connect`
 {hosts}\
 {talosctl}\
   images: true               # the images of a new machine exist; the pods must reach its installer or Metal3 image

@@ -8,8 +8,9 @@ from guards.core.explain.skipping import as_stored, closing
 from guards.core.freed import FreedHost
 from guards.core.gate.commands import DOCTOR
 from guards.core.gate.conditions.checks import checks_of, is_failing
+from guards.core.gate.conditions.comparisons import owes_workloads
 from guards.core.gate.conditions.hooks import successor_of
-from guards.core.gate.conditions.records import is_guarded
+from guards.core.gate.conditions.records import only_a_run_closes
 from guards.core.gate.plan import plan
 from guards.core.hosts.tracking import is_any_host_awaited, reads_servers
 from guards.core.poll import Poll, is_available
@@ -218,7 +219,7 @@ def _left_open(now: Situation, record: Replacement, start: tuple[Remedy, ...]) -
         return Insight(
             level=Level.WARNING, rule="freed-host", what=what, impact=impact, remedies=start, details=details
         )
-    if now.mode.from_template and not is_guarded(poll, record.pool):
+    if now.mode.from_template and not only_a_run_closes(poll, record):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
         return Insight(level=Level.INFO, rule="replacement", what=what, impact=impact, details=(what,))
     stored, by_hand = as_stored(poll, record), () if any(lost_quorum(now)) else closing(poll, record)
@@ -284,7 +285,7 @@ def _may_need_a_retry(now: Situation, record: Replacement) -> bool:
     poll, failure = now.poll, last_failure(now)
     successor, checks = successor_of(poll, record), checks_of(poll, [record.pool])
     if successor and successor.outdated:
-        return bool(record.pending or checks)
+        return bool(record.pending or checks) or owes_workloads(poll, record)
     readings = (poll.snapshot.readings.get(check) for check in checks)
     failing = any(each and each.passing_since is None for each in readings)
     return failing or bool(record.pending and failure and "hook" in failure.rules)
@@ -301,5 +302,5 @@ def _awaits_a_run(now: Situation) -> bool:
     poll = now.poll
     held = any(admission(poll.snapshot, turn.pool) is Admission.HELD for turn in plan(poll))
     records = (each for each in replacements_of(now) if each.departed_at)
-    guarded = any(is_guarded(poll, each.pool) or not now.mode.from_template for each in records)
+    guarded = any(only_a_run_closes(poll, each) or not now.mode.from_template for each in records)
     return is_gated(poll.snapshot) and (held or guarded)

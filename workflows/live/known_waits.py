@@ -64,7 +64,8 @@ def _delays(wait: Wait) -> bool:
 
 def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
-    found = list(waits(poll.once(_as_a_run), pool, removal))
+    # Reading a baseline takes a run only a moment.
+    found = [wait for wait in waits(poll.once(_as_a_run), pool, removal) if wait.rule != "baseline"]
     known = [each for each in found if not any(_as_unknown(poll, each))]
     return list(dict.fromkeys((*known, *(unknown for each in found for unknown in _as_unknown(poll, each)))))
 
@@ -80,6 +81,8 @@ def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
     ]
     if wait.rule == "check":
         yield replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
+    elif wait.rule == "workload":
+        yield replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN}")
     elif wait.rule == "downtime":
         yield replace(wait, reason=f"whether {wait.about} is {UNKNOWN}", until=None, key=ROUTINE)
     elif wait.rule == "heartbeat" and (found := poll.snapshot.heartbeats) and found.error:

@@ -19,7 +19,8 @@ def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
     """
     budgets = site.preconditions.disruption_budgets
     names = {check.source.secret for _, check in _all(site) if check.source.secret and of_checks}
-    if any(site.preconditions.local_volumes or entries_of(site, cluster) for cluster in site.enforced):
+    reads_every_cluster = site.preconditions.local_volumes or site.preconditions.workloads
+    if any(reads_every_cluster or entries_of(site, cluster) for cluster in site.enforced):
         names.add(KUBECONFIGS)
     return sorted(names | ({budgets.secret} if budgets and site.enforced else set()))
 

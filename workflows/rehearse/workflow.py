@@ -26,6 +26,7 @@ from guards.shared.text import printable
 from guards.simulator.stored import Stored
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
+from guards.workloads.monitor import WorkloadMonitor, sessions_of
 from workflows.rehearse.rehearsal import Line
 from workflows.rehearse.rounds import Outputs, Process, Rounds, node_parameters
 from workflows.rehearse.surroundings import Surroundings
@@ -151,6 +152,11 @@ class Workflow(Rounds):
         monitor = Monitor(evaluators, self.cluster, self.cluster.resync)
         self._evaluate(monitor, pod)
         environment = Environment(self.cluster, self.cluster, self._journal, self._talos, readings=monitor.readings)
+        if self.parameters.compares_workloads:
+            sessions = sessions_of(self.parameters, environment.tools.secrets)
+            workloads = WorkloadMonitor(sessions, self.parameters, self.cluster, self.cluster.resync)
+            self._read_workloads(workloads, pod)
+            environment = replace(environment, workloads=workloads)
         result = run_step(verb, environment, self.parameters)
         outputs = node_parameters({"summary": result.sentence, "decision": str(result.decision or "")})
         message = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
@@ -162,6 +168,11 @@ class Workflow(Rounds):
             for check in monitor.evaluators:
                 monitor.evaluate(check)
             self.cluster.engine.after(INTERVAL.total_seconds(), partial(self._evaluate, monitor, pod))
+
+    def _read_workloads(self, monitor: WorkloadMonitor, pod: Object) -> None:
+        if pod["phase"] == "Running":
+            monitor.refresh()
+            self.cluster.engine.after(INTERVAL.total_seconds(), partial(self._read_workloads, monitor, pod))
 
     def _outcome(self, check: Check) -> Outcome:
         seen = self._surroundings.why_failing(check)

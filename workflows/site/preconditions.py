@@ -4,7 +4,7 @@ from typing import Annotated
 
 from pydantic import AfterValidator, Field, model_validator
 
-from guards.shared.preconditions import Probe, valid_waiver
+from guards.shared.preconditions import WORKLOADS, Probe, valid_waiver
 from workflows.site.forms import IMAGE, Name, Part
 from workflows.site.installation import Image
 
@@ -65,6 +65,10 @@ class Preconditions(ClusterPreconditions):
     """Hold a rollout until `storage` or `volumes` accounts for every bound volume that is not known to be external.
     Rook, Longhorn and LINSTOR need an answer even without a volume. It turns on `localVolumes`.
     """
+    workloads: bool = False
+    """Hold the next machine until what worked on a replaced Node works again: its DaemonSets, the owners of its other
+    pods, and the labels and resources that they used. Needs `connect`.
+    """
 
     @model_validator(mode="before")
     @classmethod
@@ -87,6 +91,7 @@ class Preconditions(ClusterPreconditions):
             Probe.IMAGES: self.images,
             f"{Probe.DISRUPTION_BUDGETS}={budgets and budgets.secret}": budgets,
             Probe.LOCAL_VOLUMES: self.local_volumes,
+            WORKLOADS: self.workloads,
         }
         return ",".join(name for name, on in enabled.items() if on)
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.explain.other_runs import may_come_up
-from guards.core.explain.overdue import undo_hooks
+from guards.core.explain.overdue import remedies_of, undo_hooks
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.plan import plan
@@ -88,6 +88,8 @@ def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     if now.live and not (moving or problems) and (wait := next(_waits(now), None)):
         if steps := undo_hooks(now.poll, wait):
             yield from steps
+        elif wait.rule in ("workload", "baseline") and wait.remedies:
+            yield from remedies_of(now.poll, wait)
         elif is_failing(wait):
             yield safe("wait if the check will recover by itself, or else repair what it reports")
         elif not may_need_a_person(wait):

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import suppress
 
-from guards.core.gate.conditions.records import is_guarded
+from guards.core.gate.conditions.records import only_a_run_closes
 from guards.core.gate.machines.accounting import outstanding
 from guards.core.gate.plan import plan
 from guards.core.request_record import RequestRecord, with_generation, with_stop
@@ -114,7 +114,7 @@ def after_stop(now: Situation) -> Iterator[str]:
         return
     close = f"  {ours('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(now.poll))
-    needs_closing = any(is_guarded(now.poll, record.pool) for record in to_finish(now))
+    needs_closing = any(only_a_run_closes(now.poll, record) for record in to_finish(now))
     if active_overrides(snapshot):
         yield from ("An override still admits removals. To close it:", close)
     elif (is_held or needs_closing) and not now.queued_by_people:

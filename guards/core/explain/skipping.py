@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from guards.core.explain.other_runs import frees_the_next_machine, may_come_up
 from guards.core.gate import commands
+from guards.core.gate.conditions.comparisons import accepting_the_loss, owes_workloads
 from guards.core.gate.conditions.hooks import round_of, successor_of
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import down_with_data
@@ -25,7 +26,7 @@ def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
 
 
 def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
-    """Return the remedies that skip a replacement's hooks or close it, each with what it discards."""
+    """Return the remedies that skip a replacement's hooks or workloads, or close it, each with what it discards."""
     successor = successor_of(poll, record)
     if successor and may_come_up(poll, successor):
         return ()
@@ -34,7 +35,10 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
     stored = as_stored(poll, record)
     if stored is None:
         return ()  # the record was inferred from the Machines, and every poll would infer it again
-    return (*skipping_pending_hooks(poll, stored), only_closing(poll, record))
+    narrower = list(skipping_pending_hooks(poll, stored))
+    if owes_workloads(poll, record) and record.available_at:
+        narrower.append(accepting_the_loss(poll, record))
+    return (*narrower, only_closing(poll, record))
 
 
 def only_closing(poll: Poll, record: Replacement) -> Remedy:

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from guards.core.explain.certificates import expiry_note
 from guards.core.gate import commands
-from guards.core.gate.conditions.records import is_guarded
+from guards.core.gate.conditions.records import only_a_run_closes
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_available
 from guards.core.request_record import ENDED, HELD, RECOVERED, Ending, RequestRecord, specs_of
@@ -127,6 +127,6 @@ def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) 
 def _undone_replacements(poll: Poll, *, is_healthy: bool) -> str:
     undone = []
     for record in replacements_to_finish(poll):
-        if record.departed_at and (is_guarded(poll, record.pool) or not is_healthy):
+        if record.departed_at and (only_a_run_closes(poll, record) or not is_healthy):
             undone.append(f"{record} waits for {record.waiting_for}")
     return few(undone) if undone else ""

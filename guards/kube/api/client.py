@@ -119,7 +119,8 @@ class Client:
         budget, pager = self._calls.budget(), Pager(self._limits)
 
         def request(token: str, limit: int) -> Response:
-            query = {"limit": str(limit)} | _present(labelSelector=labels, **{"continue": token})
+            query = {"limit": str(limit)}
+            query |= _present(labelSelector=labels, fieldSelector=kind.field_selector, **{"continue": token})
             path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
             return self._calls.read(path, what, budget=budget, passes=frozenset({404, 410}))
 

@@ -30,6 +30,7 @@ class Policy:
     checks: tuple[Check, ...] = ()
     """The user's own checks. That of a `storage` entry proves nothing about another system."""
     waivers: tuple[str, ...] = ()
+    workloads: bool = False
 
     @classmethod
     def of(cls, parameters: Parameters) -> "Policy":
@@ -40,6 +41,7 @@ class Policy:
             declarations=parse_volumes(parameters.volumes),
             checks=tuple(check for check in decode(parameters.checks) if "/" not in check.name),
             waivers=parameters.waive,
+            workloads=parameters.compares_workloads,
         )
 
     @property
@@ -122,6 +124,8 @@ class Unguarded:
     questions: tuple[Question, ...] = ()
     local: tuple[BoundVolume, ...] = ()
     """The node-local volumes that hold their own machine unless they are waived. Some are in a question too."""
+    disposable: tuple[BoundVolume, ...] = ()
+    """With `preconditions.workloads`, the node-local volumes that are declared disposable."""
 
     def local_outside(self, questions: Iterable[Question], policy: Policy) -> list[BoundVolume]:
         """Return the node-local volumes for which none of these questions holds the run already."""
@@ -138,6 +142,7 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
     groups: dict[tuple[Selector, str, bool, bool], list[BoundVolume]] = {}
     selected: dict[Selector, list[BoundVolume]] = {}
     local = []
+    disposable = []
     for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
         if bound.backend.place is Place.EXTERNAL or (bound.nodes and bound.volume.claim in covered):
             continue
@@ -146,6 +151,8 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
         declaration = _declaration_for(bound, declarations, policy)
         if bound.nodes and not _releases_its_machine(bound, declaration):
             local.append(bound)
+        if policy.workloads and bound.nodes and declaration and declaration.data is Data.DISPOSABLE:
+            disposable.append(bound)
         if _needs_an_answer(bound, declaration, policy):
             is_single = _escapes_the_check(bound, declaration)
             selector = bound.its_class if is_single else _selector(bound)
@@ -154,7 +161,16 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
     for (selector, _, _, is_single), members in groups.items():
         reach = tuple(selected.get(selector, members))
         questions.append(Question(selector, _backend_of(members), tuple(members), reach, is_single))
-    return Unguarded(tuple(sorted(questions, key=lambda question: question.name)), tuple(local))
+    return Unguarded(tuple(sorted(questions, key=lambda question: question.name)), tuple(local), tuple(disposable))
+
+
+def may_be_lost(bound: BoundVolume, policy: Policy) -> bool:
+    """Return whether the config file declares a node-local volume disposable, or waives its loss."""
+    declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
+    declaration = _declaration_for(bound, declarations, policy)
+    if declaration and declaration.data is Data.DISPOSABLE:
+        return True
+    return is_waived(policy.waivers, "local-volume", bound.volume.claim)
 
 
 def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:

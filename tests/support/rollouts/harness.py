@@ -1,6 +1,7 @@
 """A simulated cluster in enforce mode, and a Workflow that runs the real steps against it as Argo does."""
 
 import math
+from dataclasses import replace
 from functools import partial
 from io import StringIO
 
@@ -90,6 +91,9 @@ class Cluster(Simulation):
     def heartbeats_of_a_new_pod(self):
         """Return the source of heartbeats for a new pod; in this base class the cluster is not connected."""
         return lambda: None
+
+    def workloads_of_a_new_pod(self, parameters: Parameters):
+        """Return the reader of workloads for a new pod; in this base class there is none."""
 
     def tools_of_a_new_pod(self) -> Tools:
         return Tools()
@@ -211,7 +215,7 @@ class Run:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
             tools = cluster.tools_of_a_new_pod()
             world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, tools, beats)
-            result = self.run_pod(verb, world)
+            result = self.run_pod(verb, replace(world, workloads=cluster.workloads_of_a_new_pod(self.parameters)))
         finally:
             cluster.caller = outer
             self.log += output.getvalue()

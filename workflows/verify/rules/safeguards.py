@@ -9,7 +9,16 @@ from workflows.verify.tree import Tree
 
 _EXPECTED = ("protect", "preconditions.allVolumes")
 """The keys without which enforce mode can lose data."""
-_PRECONDITIONS = ("references", "hosts", "talosctl", "images", "localVolumes", "allVolumes", "disruptionBudgets")
+_PRECONDITIONS = (
+    "references",
+    "hosts",
+    "talosctl",
+    "images",
+    "localVolumes",
+    "allVolumes",
+    "disruptionBudgets",
+    "workloads",
+)
 _KEYS = ("enforce", "protect", "tryHooks", "storage", "checks", *(f"preconditions.{key}" for key in _PRECONDITIONS))
 
 

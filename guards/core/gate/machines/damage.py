@@ -82,7 +82,7 @@ def _last_copies(poll: Poll) -> frozenset[str]:
     for machine in down:
         if machine.deleting_since is None and (len(down) > 1 or _missed_a_wipe(poll, machine)):
             names.add(machine.name)
-    for record in tracked(poll).replacements:
+    for record in _unconfirmed_records(poll):
         names.update(machine.name for machine in poll.snapshot.machines if _came_back_unseen(poll, machine, record))
     return frozenset(names)
 
@@ -102,10 +102,15 @@ def _missed_a_wipe(poll: Poll, machine: Machine) -> bool:
 
     Timestamps prove nothing: a rebuild outlasts a boot, and Ready changes again when a failed host is turned off.
     """
-    for record in tracked(poll).replacements:
+    for record in _unconfirmed_records(poll):
         if record.departed_at and machine.name not in (record.departed, record.successor):
             return True
     return False
+
+
+def _unconfirmed_records(poll: Poll) -> list[Replacement]:
+    """Return the replacements after which copies may still be missing."""
+    return [record for record in tracked(poll).replacements if not record.awaits_only_workloads]
 
 
 def down_with_data(poll: Poll) -> list[Machine]:

@@ -117,6 +117,8 @@ def _is_hopeless(poll: Poll, wait: Wait) -> bool:
 
     A check may also fail because storage is rebuilding, so each successor first gets `repairAfter` for that.
     """
+    if wait.rule == "workload":
+        return False  # a repair run does not wait for it
     arrivals = (each.available_at for each in open_replacements(poll) if each.available_at)
     rebuilding = any(age(at, poll) < poll.parameters.repair_after for at in arrivals)
     if is_failing(wait):

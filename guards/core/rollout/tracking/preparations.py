@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.conditions.baselines import known_baseline
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.hooks import round_of, run_of, subject_of
 from guards.core.gate.machines.accounting import expected_to_go, outstanding
@@ -72,7 +73,8 @@ def _begun(poll: Poll) -> Iterator[tuple[str, Preparation]]:
         if each.stage is Stage.PREPARE and not each.finished and (last is None or last.round != each.number):
             hooks = " and ".join(f"{phase} ({', '.join(names_in_call(call))})" for phase, call in each.calls.items())
             repeats = last.repeats + last.is_stale if last else 0
-            yield each.machine, Preparation(each.number, hooks, began_at=now, counts_from=now, repeats=repeats)
+            preparation = Preparation(each.number, hooks, began_at=now, counts_from=now, repeats=repeats)
+            yield each.machine, replace(preparation, baseline=known_baseline(poll, each.machine))
 
 
 def _has_departed(poll: Poll, name: str, one: Preparation) -> bool:

@@ -1,0 +1,44 @@
+"""Keep the baseline of a machine that is about to go, from before its hooks until its replacement is complete."""
+
+from dataclasses import replace
+
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.workloads import FRESH, Baseline
+
+
+def kept_baseline(poll: Poll, machine_name: str) -> Baseline | None:
+    """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
+    stored = _stored_record(poll, machine_name)
+    if stored and stored.departed_at is None and stored.baseline:
+        return stored.baseline
+    preparation = poll.run_state.preparations.get(machine_name)
+    return preparation.baseline if preparation else None
+
+
+def known_baseline(poll: Poll, machine_name: str) -> Baseline | None:
+    """Return the machine's kept baseline, or else one that has just been read."""
+    if baseline := kept_baseline(poll, machine_name):
+        return baseline
+    for machine in poll.snapshot.machines:
+        reading = poll.snapshot.workloads.baselines.get(machine.node)
+        if machine.name == machine_name and reading and poll.now - reading.read_at <= FRESH:
+            return reading.baseline
+    return None
+
+
+def with_baseline(poll: Poll, record: Replacement) -> Replacement:
+    """Return the record with the baseline of its first machine. A successor never provides one, as it may be broken."""
+    if record.baseline or not poll.parameters.compares_workloads:
+        return record
+    if record.departed_at is not None:
+        # The controller may have picked another machine than the expected one, and that has had no record so far.
+        is_new = _stored_record(poll, record.name) is None and record.departed == record.name
+        if not is_new:
+            return record
+    return replace(record, baseline=known_baseline(poll, record.name))
+
+
+def _stored_record(poll: Poll, name: str) -> Replacement | None:
+    return next((record for record in gate_of(poll.snapshot).records.replacements if record.name == name), None)

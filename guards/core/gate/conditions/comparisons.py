@@ -1,0 +1,92 @@
+"""Decide whether a replacement still waits for the workloads of its old Node."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.conditions.hooks import successor_of
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.verdict import Wait
+from guards.core.workloads import FRESH, STABLE_FOR, Comparison, ComparisonReading, Regression
+from guards.shared.durations import format_duration
+from guards.shared.preconditions import how_to_waive
+from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
+
+
+def owes_workloads(poll: Poll, record: Replacement) -> bool:
+    """Return whether the replacement is complete only once its baseline works again."""
+    if not poll.parameters.compares_workloads or record.scale_down:
+        return False
+    return record.baseline is not None and bool(record.baseline.workloads)
+
+
+def comparison_of(poll: Poll, record: Replacement) -> Comparison | None:
+    """Return what to compare now. That follows the `afterMachine` hooks, which a workload may need."""
+    successor = successor_of(poll, record)
+    if not owes_workloads(poll, record) or record.pending or successor is None:
+        return None
+    if record.baseline is None or record.available_at is None:
+        return None
+    return Comparison(record.baseline, successor.node, record.available_at.replace(microsecond=0))  # as it is stored
+
+
+def regressions_of(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
+    reading = _reading_of(poll, record)
+    return reading.regressions if reading else ()
+
+
+def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
+    """Yield a reason to wait until the record's baseline has worked for STABLE_FOR."""
+    if record.baseline is None or not owes_workloads(poll, record):
+        return
+    about = f"the workloads of Node {record.baseline.node}"
+    reading = _reading_of(poll, record)
+    if reading is None:
+        yield Wait("workload", f"{about} have not been compared yet", key=ROUTINE, about=about)
+    elif not reading.passes:
+        yield _failure(poll, record, reading, about)
+    elif poll.now - reading.read_at > FRESH:
+        yield Wait("workload", f"{about} have no current result", key=record.name, about=about)
+    elif not reading.is_stable:
+        reason = f"{about} work again, and must do so for {format_duration(STABLE_FOR)}"
+        yield Wait("workload", reason, key=ROUTINE, about=about)
+
+
+def connecting(poll: Poll) -> Remedy:
+    return safe("if access is missing, connect the cluster", commands.cli(poll, "connect"))
+
+
+def accepting_the_loss(poll: Poll, record: Replacement) -> Remedy:
+    text = f"stop waiting for the workloads of {record.name}, which keeps any hooks, soak time and checks"
+    return Remedy(text, f"{commands.close(poll, record)} --workloads", Risk.SAFEGUARDS)
+
+
+def _reading_of(poll: Poll, record: Replacement) -> ComparisonReading | None:
+    comparison = comparison_of(poll, record)
+    return poll.snapshot.workloads.comparisons.get(comparison) if comparison else None
+
+
+def _failure(poll: Poll, record: Replacement, reading: ComparisonReading, about: str) -> Wait:
+    # Every new Node fails at first, while it pulls its images.
+    is_stuck = poll.now - reading.since >= poll.parameters.stuck_after
+    wait = Wait("workload", "", key=record.name, urgent=is_stuck, about=about)
+    accepting = accepting_the_loss(poll, record)
+    if reading.error:
+        reason = f"{about} cannot be compared"
+        return replace(wait, reason=reason, seen=reading.error, remedies=(connecting(poll), accepting))
+
+    first, *others = reading.regressions
+    remedies = list(first.remedies)
+    for regression in others:
+        remedies += regression.remedies[1:]  # one inspection is enough, but each stranded claim needs its command
+    remedies += [accepting, _waiving(poll, first)]
+    reason = "; ".join(regression.text for regression in reading.regressions)
+    return replace(wait, reason=f"after {record}, {reason}", remedies=tuple(remedies))
+
+
+def _waiving(poll: Poll, regression: Regression) -> Remedy:
+    """The waiting run would keep its settings, so a waiver takes a new one."""
+    steps = Step(how_to_waive("workload", regression.name)), Step("stop the run", commands.cli(poll, "stop"))
+    return new_run(commands.submit(poll), *steps, loss=Risk.SAFEGUARDS)

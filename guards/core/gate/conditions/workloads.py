@@ -1,0 +1,80 @@
+"""Hold a healthy machine until the workloads of earlier ones work again, and until its own baseline has been read."""
+
+from collections.abc import Iterator
+
+from guards.core.gate.conditions.baselines import known_baseline
+from guards.core.gate.conditions.checks import ROUTINE, is_failing
+from guards.core.gate.conditions.comparisons import comparison_waits, connecting, owes_workloads, regressions_of
+from guards.core.gate.conditions.data_safety import out_of_the_cycle, upgrade_cycle
+from guards.core.gate.conditions.hooks import successor_of
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.machines.health import changed_at
+from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of
+from guards.core.gate.machines.retried import is_named_retry
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, is_available
+from guards.core.replacements import Replacement
+from guards.core.verdict import Wait
+
+
+def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
+    """Yield a reason to wait for each replacement whose workloads are not known to work again."""
+    if removal.only_unavailable or is_named_retry(poll, pool, removal):
+        return  # a repair or a retry may be what the workloads need
+    unproven = [record for record in open_replacements(poll) if owes_workloads(poll, record)]
+    waits: list[Wait] = []
+    for record in unproven:
+        successor = successor_of(poll, record)
+        if successor is None or not is_available(successor):
+            continue  # until then, the budget decides
+        if record.pending:
+            continue  # its hooks hold the removal
+        if not all(_may_cure(poll, pool, machine, record, unproven) for machine in could_go(poll, pool, removal)):
+            waits += comparison_waits(poll, record)
+    if any(wait.urgent for wait in waits) and (cycle := upgrade_cycle(poll, pool, "a workload does not work")):
+        yield Wait("cycle", cycle, key=removal.key, remedies=out_of_the_cycle(poll, removal), urgent=True)
+    yield from sorted(waits, key=lambda wait: not is_failing(wait))
+
+
+def _may_cure(poll: Poll, pool: Pool, machine: Machine, record: Replacement, unproven: list[Replacement]) -> bool:
+    """Return whether removing the machine costs no Node that is known to work, and may end the record's wait."""
+    if any(other.successor == machine.name for other in unproven):
+        return True  # of two successors that do not work, neither may hold the other
+    # Evicted pods can land on an earlier successor, whose own replacement did not show the fault.
+    has_the_broken_pod = any(regression.node == machine.node for regression in regressions_of(poll, record))
+    return has_the_broken_pod and _is_reverted(poll, pool, machine)
+
+
+def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Return whether the pool is back at a spec that it had before this machine."""
+    for peer in poll.snapshot.machines_in(pool):
+        if machine.outdated and not peer.outdated and changed_at(peer) < changed_at(machine):
+            return True
+    return False
+
+
+def needs_a_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
+    if not poll.parameters.compares_workloads or not machine.node:
+        return False
+    if removal.loss is not Loss.HEALTHY or loss_of(poll, machine) is not Loss.HEALTHY:
+        return False  # nothing works on a machine that is down, and a surplus one gets no successor
+    return all(record.successor != machine.name for record in open_replacements(poll))
+
+
+def baseline_waits(poll: Poll, removal: Removal) -> Iterator[Wait]:
+    """Yield a reason to wait for each machine of the removal whose baseline is not known yet."""
+    for machine in removal.machines:
+        if not needs_a_baseline(poll, removal, machine) or known_baseline(poll, machine.name):
+            continue
+        subject = f"the workloads of Node {machine.node}"
+        reading = poll.snapshot.workloads.baselines.get(machine.node)
+        if reading and reading.error:
+            reason = f"{subject} cannot be read"
+            yield Wait("baseline", reason, reading.error, key=machine.name, remedies=(connecting(poll),))
+        else:
+            yield Wait("baseline", f"{subject} are being read", key=ROUTINE)
+
+
+def is_unreadable(wait: Wait) -> bool:
+    """Return whether the wait is for a baseline whose read has failed."""
+    return wait.rule == "baseline" and wait.key != ROUTINE

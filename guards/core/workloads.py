@@ -1,0 +1,135 @@
+"""The data types of `preconditions.workloads`: what worked on a Node, and what does not work after its replacement."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import Protocol
+
+from guards.shared.remedies import Remedy
+
+STABLE_FOR = timedelta(seconds=30)
+"""How long a comparison must pass. A container without a readiness probe is Ready between its crashes."""
+FRESH = timedelta(seconds=50)
+"""How long the result of a read counts. That covers the longest pause, and a next read that takes all its time."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Workload:
+    """The owner of pods that worked on a Node."""
+
+    kind: str
+    """The kind, followed by its API group unless it is built in."""
+    namespace: str
+    name: str
+    ready: int = 0
+    """How many Ready pods it must have again. With 0, as for a Job, only `labels` and `resources` are compared."""
+    broken: int = 0
+    """How many of its pods did not work before."""
+    labels: tuple[str, ...] = ()
+    """The Node labels that it requires, each as `KEY`, or as `KEY=VALUE|VALUE` with the values that it accepts."""
+    resources: tuple[str, ...] = ()
+    """The extended resources and huge pages that it requests."""
+    template: str = ""
+    """A digest of its pod template, which reveals an update. Empty for an owner whose object is not read."""
+    selector: str = ""
+    """For an owner whose object is not read, a label that narrows the list of its pods."""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Baseline:
+    """What worked on a Node before its machine went."""
+
+    node: str
+    hostname: str = ""
+    """The Node's label `kubernetes.io/hostname`, to which local volumes are pinned."""
+    read_at: datetime
+    workloads: tuple[Workload, ...] = ()
+    omitted: int = 0
+    """How many further workloads did not fit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """The question whether a baseline works again, now that the successor has become available."""
+
+    baseline: Baseline
+    node: str
+    """The successor's Node."""
+    available_at: datetime
+    """A successor that becomes available again makes it a new question, so no earlier answer counts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Regression:
+    """Something that worked before a replacement, and does not work now."""
+
+    name: str
+    """The name by which it is waived, after `workload/`."""
+    text: str
+    node: str = ""
+    """The Node of the pod that does not work. Empty if there is no such pod, or it is not scheduled."""
+    remedies: tuple[Remedy, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ComparisonReading:
+    """The latest answer to a `Comparison`. Its times are on the pod's clock."""
+
+    read_at: datetime
+    since: datetime
+    """Since when every read has passed, or every read has failed."""
+    regressions: tuple[Regression, ...] = ()
+    error: str = ""
+
+    @property
+    def passes(self) -> bool:
+        return not (self.regressions or self.error)
+
+    @property
+    def is_stable(self) -> bool:
+        return self.passes and self.read_at - self.since >= STABLE_FOR
+
+    def following(self, before: "ComparisonReading | None") -> "ComparisonReading":
+        """Return this reading with the `since` of the one before, if it continues that."""
+        if before is None or before.passes != self.passes:
+            return self
+        if self.passes and self.read_at - before.read_at > FRESH:
+            return self  # nothing shows that it passed in between
+        return replace(self, since=before.since)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BaselineReading:
+    """The latest attempt to read a Node's baseline. Its time is on the pod's clock."""
+
+    read_at: datetime
+    baseline: Baseline | None = None
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class WorkloadQueries:
+    """What the gate needs to have read from the workload cluster."""
+
+    nodes: tuple[str, ...] = ()
+    """The Nodes whose baselines it needs."""
+    comparisons: tuple[Comparison, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class WorkloadReadings:
+    """The answers to `WorkloadQueries`, as far as they have arrived."""
+
+    baselines: Mapping[str, BaselineReading] = field(default_factory=dict)
+    comparisons: Mapping[Comparison, ComparisonReading] = field(default_factory=dict)
+
+
+class WorkloadSource(Protocol):
+    """Answers the queries in the background. Neither method blocks."""
+
+    def ask(self, queries: WorkloadQueries) -> None: ...
+
+    def readings(self) -> WorkloadReadings: ...

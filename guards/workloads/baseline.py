@@ -1,0 +1,122 @@
+"""Decide what works on a Node, and so has to work again after its replacement."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.workloads import Baseline, Workload
+from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
+from guards.workloads.needs import HOSTNAME, Needs, NodeOffer, label_key
+from guards.workloads.pods import Pod
+from guards.workloads.view import View, pods_of_controller, pods_of_owner
+
+MOST_WORKLOADS = 250
+"""A baseline is stored in the Lease and in the RolloutPermit, whose sizes are limited."""
+FEW_REPLICAS = 50
+"""The pods of a workload with no more replicas than this fit into one response."""
+JUST_STARTED = timedelta(seconds=10)
+"""A pod that has been Ready for less time may be on the way to its first crash."""
+
+
+def baseline_of(view: View, node_name: str) -> Baseline:
+    node = view.node(node_name)
+    pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
+    for pod in view.pods_on(node_name):
+        if _has_worked(pod):
+            pods_by_owner.setdefault((pod.namespace, pod.owner_kind, pod.owner_name), []).append(pod)
+
+    # During an update, a Deployment has pods of two ReplicaSets.
+    by_name: dict[str, Workload] = {}
+    for pods in pods_by_owner.values():
+        if workload := _workload_of(view, node, pods):
+            by_name[str(workload)] = workload
+    workloads = sorted(by_name.values(), key=lambda workload: (workload.kind != DAEMON_SET, str(workload)))
+    return Baseline(
+        node=node_name,
+        hostname=node.labels.get(HOSTNAME, ""),
+        read_at=view.now.replace(microsecond=0),
+        workloads=tuple(workloads[:MOST_WORKLOADS]),
+        omitted=len(workloads[MOST_WORKLOADS:]),
+    )
+
+
+def _has_worked(pod: Pod) -> bool:
+    # A time far in the future shows only that the Node's clock is wrong.
+    return pod.works and (pod.ready_for is None or abs(pod.ready_for) >= JUST_STARTED)
+
+
+def _workload_of(view: View, node: NodeOffer, pods: list[Pod]) -> Workload | None:
+    """Return what is expected of the owner of these pods, or None if nothing is."""
+    needs = Needs()
+    for pod in pods:
+        needs |= pod.needs
+    pod = max(pods, key=lambda pod: pod.is_recreated)
+    owner = _with_needs(Workload(kind=pod.owner_kind, namespace=pod.namespace, name=pod.owner_name), needs, node)
+    if not pod.is_recreated:
+        return owner if owner.labels or owner.resources else None
+
+    kind, name = controller_of(pod)
+    controller = view.controller(kind, pod.namespace, name) if kind in CONTROLLER_KINDS else None
+    if controller and controller.owns(pod):
+        return _of_controller(view, node, controller, needs)
+    if pod.owner_kind in CONTROLLER_KINDS:
+        return None  # its controller has been deleted
+    selector = _owner_label(pod)
+    peers = pods_of_owner(view, owner.kind, owner.namespace, owner.name, selector)
+    ready = sum(map(_has_worked, peers))
+    return replace(owner, ready=ready, broken=len(peers) - ready, selector=selector)
+
+
+def _of_controller(view: View, node: NodeOffer, controller: Controller, needs: Needs) -> Workload:
+    if controller.kind == DAEMON_SET:
+        needs |= controller.needs  # in its pods, the name of the Node has replaced the template's node affinity
+        ready = 0 if _is_tied_to(node, needs) else 1
+        broken = 0
+    else:
+        ready = _working_replicas(view, controller)
+        broken = max(controller.replicas - ready, 0)
+    workload = Workload(
+        kind=controller.kind,
+        namespace=controller.namespace,
+        name=controller.name,
+        ready=ready,
+        broken=broken,
+        template=controller.template,
+    )
+    return _with_needs(workload, needs, node)
+
+
+def _working_replicas(view: View, controller: Controller) -> int:
+    """The status counts a pod between two crashes as Ready, so the pods are read unless there are too many."""
+    ready = controller.ready
+    if 1 < controller.replicas <= FEW_REPLICAS:
+        for pod in pods_of_controller(view, controller):
+            if pod.ready_for is not None and not _has_worked(pod):
+                ready -= 1
+    return max(ready, 1)  # the pod on this Node works, even if the status lags
+
+
+def _is_tied_to(node: NodeOffer, needs: Needs) -> bool:
+    """Return whether these needs select the Node by a value that its successor is not expected to have."""
+    for requirement in needs.labels:
+        if "=" in requirement and node.has_label(requirement) and node.is_volatile(label_key(requirement)):
+            return True
+    return False
+
+
+def _with_needs(workload: Workload, needs: Needs, node: NodeOffer) -> Workload:
+    """Add the needs that the Node meets. Of a label whose value always changes, only the key is expected again."""
+    labels = set()
+    for requirement in needs.labels:
+        key = label_key(requirement)
+        if key != HOSTNAME and node.has_label(requirement):
+            labels.add(key if node.is_volatile(key) else requirement)
+    return replace(workload, labels=tuple(sorted(labels)), resources=tuple(sorted(needs.resources & node.resources)))
+
+
+def _owner_label(pod: Pod) -> str:
+    """Return a selector for the label that names the pod's owner, or "". Operators usually set one."""
+    for key, value in sorted(pod.labels.items()):
+        names_replica_set = key.endswith("template-hash") and pod.owner_name.endswith(f"-{value}")
+        if value == pod.owner_name or names_replica_set:
+            return f"{key}={value}"
+    return ""

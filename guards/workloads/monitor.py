@@ -1,0 +1,142 @@
+"""Answer the gate's queries about workloads in the background, so that no read delays a poll or a revocation."""
+
+import threading
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import partial
+from typing import TypeVar
+
+from guards.checks.credentials import Secrets
+from guards.checks.heartbeats import UNREADABLE
+from guards.checks.outcome import SEEN_LIMIT
+from guards.checks.session import WorkloadCluster
+from guards.core.workloads import (
+    FRESH,
+    STABLE_FOR,
+    BaselineReading,
+    Comparison,
+    ComparisonReading,
+    WorkloadQueries,
+    WorkloadReadings,
+)
+from guards.kube.api.client import Client
+from guards.kube.ports import Clock
+from guards.parameters import Parameters
+from guards.shared.text import printable
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.unguarded.decision import Policy
+from guards.workloads.baseline import baseline_of
+from guards.workloads.comparison import regressions
+from guards.workloads.reader import Reader
+from guards.workloads.view import View
+
+T = TypeVar("T")
+Sessions = Callable[[], AbstractContextManager[Client]]
+
+TIMEOUT = timedelta(seconds=30)
+TICK = timedelta(seconds=1)
+"""How often `refresh` should be called."""
+SHORT_PAUSE = timedelta(seconds=5)
+LONG_PAUSE = timedelta(seconds=15)
+SETTLED = timedelta(minutes=2)
+"""Once a comparison has passed or failed for this long, it is repeated only after the long pause."""
+
+
+def sessions_of(parameters: Parameters, secrets: Secrets) -> Sessions:
+    """Return the source of sessions with the kubeconfig that `connect` has stored."""
+    cluster = WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets)
+    return partial(cluster.session, KUBECONFIGS, TIMEOUT.total_seconds())
+
+
+@dataclass
+class WorkloadMonitor:
+    """Keeps the latest answers. They are in memory only, so a new pod must see each comparison pass again.
+
+    The step's thread calls `ask` and `readings`, and one other thread calls `refresh`.
+    """
+
+    sessions: Sessions
+    parameters: Parameters
+    clock: Clock
+    wake: Callable[[], object] = lambda: None
+    """Called when an answer arrives that can change a decision."""
+    _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
+    _baselines: dict[str, BaselineReading] = field(default_factory=dict)
+    _comparisons: dict[Comparison, ComparisonReading] = field(default_factory=dict)
+
+    def ask(self, queries: WorkloadQueries) -> None:
+        self._queries = queries
+
+    def readings(self) -> WorkloadReadings:
+        return WorkloadReadings(self._baselines.copy(), self._comparisons.copy())
+
+    def start(self, stop: threading.Event) -> None:
+        def repeat() -> None:
+            while not stop.wait(TICK.total_seconds()):
+                self.refresh()
+
+        threading.Thread(target=repeat, name="workloads", daemon=True).start()
+
+    def refresh(self) -> None:
+        """Make the reads that are due, and forget the answers that are no longer asked for."""
+        queries = self._queries
+        for comparison in self._comparisons.keys() - set(queries.comparisons):
+            del self._comparisons[comparison]
+        for node in self._baselines.keys() - set(queries.nodes):
+            del self._baselines[node]
+        for comparison in queries.comparisons:
+            self._refresh_comparison(comparison)
+        for node in queries.nodes:
+            self._refresh_baseline(node)
+
+    def _refresh_comparison(self, comparison: Comparison) -> None:
+        before = self._comparisons.get(comparison)
+        if before and self.clock.now() < _next_read(before):
+            return
+        result = self._read(partial(regressions, comparison=comparison, policy=Policy.of(self.parameters)))
+        now = self.clock.now()
+        if isinstance(result, str):
+            reading = ComparisonReading(read_at=now, since=now, error=result)
+        else:
+            reading = ComparisonReading(read_at=now, since=now, regressions=result)
+        reading = reading.following(before)
+        self._comparisons[comparison] = reading
+        if before is None or _state(before) != _state(reading):
+            self.wake()
+
+    def _refresh_baseline(self, node: str) -> None:
+        before = self._baselines.get(node)
+        if before and self.clock.now() < before.read_at + (SHORT_PAUSE if before.error else LONG_PAUSE):
+            return
+        result = self._read(partial(baseline_of, node_name=node))
+        now = self.clock.now()
+        if isinstance(result, str):
+            reading = BaselineReading(read_at=now, error=result)
+        else:
+            reading = BaselineReading(read_at=now, baseline=result)
+        self._baselines[node] = reading
+        if before is None or bool(before.error) != bool(reading.error) or now - before.read_at > FRESH:
+            self.wake()
+
+    def _read(self, decide: Callable[[View], T]) -> T | str:
+        """Return the result, or why there is none."""
+        try:
+            with self.sessions() as client:
+                return decide(Reader(client, self.clock.now() + self.clock.server_ahead()))
+        except Exception as error:  # a bug must hold the rollout, not end the thread unnoticed
+            cause = str(error) if isinstance(error, UNREADABLE) else ""
+            return printable(cause or f"internal error: {error!r}", SEEN_LIMIT)
+
+
+def _next_read(reading: ComparisonReading) -> datetime:
+    if reading.read_at - reading.since >= SETTLED:
+        return reading.read_at + LONG_PAUSE
+    if reading.passes and not reading.is_stable:
+        return min(reading.read_at + SHORT_PAUSE, reading.since + STABLE_FOR)
+    return reading.read_at + SHORT_PAUSE
+
+
+def _state(reading: ComparisonReading) -> object:
+    return reading.since, reading.is_stable, [regression.name for regression in reading.regressions]

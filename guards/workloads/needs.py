@@ -1,0 +1,94 @@
+"""The labels and resources that a pod needs from its Node, and those that a Node offers."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from guards.kube.fields import items, mapping, required, string_map, strings, text, texts
+from guards.kube.ports import Object
+
+HOSTNAME = "kubernetes.io/hostname"
+_VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)
+"""The labels whose values identify a host or a release, and so change with a replacement."""
+_ZERO = re.compile(r"0+(\.0*)?[A-Za-z]*")
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+@dataclass(frozen=True, slots=True)
+class NodeOffer:
+    name: str
+    labels: Mapping[str, str]
+    resources: frozenset[str]
+    taints: tuple[str, ...]
+
+    def has_label(self, requirement: str) -> bool:
+        """Return whether the Node meets an entry of `Needs.labels`."""
+        key, has_values, values = requirement.partition("=")
+        if key not in self.labels:
+            return False
+        return not has_values or self.labels[key] in values.split("|")
+
+    def is_volatile(self, key: str) -> bool:
+        """Return whether a successor is expected to have another value for this label of the Node."""
+        return self.labels[key] in (self.name, self.labels.get(HOSTNAME)) or bool(_VOLATILE_KEY.search(key))
+
+
+@dataclass(frozen=True, slots=True)
+class Needs:
+    labels: frozenset[str] = frozenset()
+    """Each is `KEY`, or `KEY=VALUE|VALUE`. The terms of a node affinity are alternatives, and all are included."""
+    resources: frozenset[str] = frozenset()
+
+    def __or__(self, other: "Needs") -> "Needs":
+        return Needs(self.labels | other.labels, self.resources | other.resources)
+
+
+def label_key(requirement: str) -> str:
+    return requirement.partition("=")[0]
+
+
+def read_offer(node: Object) -> NodeOffer:
+    taints = items(node, "spec", "taints")
+    return NodeOffer(
+        name=required(node, "metadata", "name"),
+        labels=string_map(node, "labels"),
+        resources=frozenset(_special_resources(mapping(node, "status", "allocatable"))),
+        taints=tuple(f"{text(taint, 'key')}:{text(taint, 'effect')}" for taint in taints),
+    )
+
+
+def read_needs(pod_spec: Object) -> Needs:
+    resources: set[str] = set()
+    for container in (*items(pod_spec, "initContainers"), *items(pod_spec, "containers")):
+        resources |= _special_resources(mapping(container, "resources", "requests"))
+        resources |= _special_resources(mapping(container, "resources", "limits"))
+    return Needs(frozenset(_required_labels(pod_spec)), frozenset(resources))
+
+
+def _required_labels(pod_spec: Object) -> set[str]:
+    labels = {f"{key}={value}" for key, value in strings(pod_spec, "nodeSelector").items()}
+    for term in items(pod_spec, "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms"):
+        for expression in items(term, "matchExpressions"):
+            key = text(expression, "key")
+            operator = text(expression, "operator")
+            if operator == "In":
+                labels.add(f"{key}={'|'.join(texts(expression, 'values'))}")
+            elif operator in ("Exists", "Gt", "Lt"):
+                labels.add(key)
+    # The scheduler passes over a Node that lacks one of these topology keys.
+    for term in items(pod_spec, "affinity", "podAffinity", _REQUIRED):
+        labels.add(text(term, "topologyKey"))
+    for constraint in items(pod_spec, "topologySpreadConstraints"):
+        if text(constraint, "whenUnsatisfiable") == "DoNotSchedule":
+            labels.add(text(constraint, "topologyKey"))
+    return labels
+
+
+def _special_resources(quantities: Object) -> set[str]:
+    """Return the extended resources and huge pages with a quantity above zero. Every Node has the other resources."""
+    names = set()
+    for name, quantity in quantities.items():
+        is_special = "/" in name or name.startswith("hugepages-")
+        if is_special and not _ZERO.fullmatch(str(quantity)):
+            names.add(name)
+    return names

@@ -1,0 +1,148 @@
+"""Pods: who owns them, whether they work, and Kubernetes' reason if they do not."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from guards.kube.fields import (
+    controller,
+    flag,
+    instant,
+    is_deleting,
+    items,
+    mapping,
+    required,
+    string_map,
+    text,
+    whole,
+)
+from guards.kube.ports import Object
+from guards.workloads.needs import Needs, read_needs
+
+BACK_OFF_RESET = timedelta(minutes=10)
+"""How long a container must run for the kubelet to forget its crashes."""
+LOOPING_RESTARTS = 3
+"""The restarts from which a container counts as crashing in a loop. Fewer are common while a Node starts."""
+LONGER_RUN = timedelta(seconds=20)
+"""By how much a container must outlast its last run to have left a crash loop."""
+VIRTUAL_MACHINE = "VirtualMachineInstance.kubevirt.io"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pod:
+    namespace: str
+    name: str
+    node: str
+    labels: Mapping[str, str]
+    owner_kind: str
+    """In the form of `Workload.kind`. A pod without a controller is its own owner, of kind `Pod`."""
+    owner_name: str
+    is_recreated: bool
+    """Whether it is meant to keep running, and its owner creates another one after an eviction."""
+    has_ended: bool
+    """Whether it has finished, or is being deleted."""
+    works: bool
+    ready_for: timedelta | None
+    """None unless it is Ready, since a known time."""
+    awaits_volumes: bool
+    """Whether it is at a stage where an unusable volume would keep it: unscheduled, or before its first container."""
+    reason: str
+    needs: Needs
+    claims: tuple[str, ...]
+
+
+def read_pod(pod: Object, now: datetime) -> Pod:
+    name = required(pod, "metadata", "name")
+    phase = text(pod, "status", "phase")
+    owner = controller(pod) or {"kind": "Pod", "name": name}
+    owner_kind = _kind_of(owner)
+    # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
+    keeps_running = text(pod, "spec", "restartPolicy") in ("", "Always") or owner_kind == VIRTUAL_MACHINE
+    has_ended = phase in ("Succeeded", "Failed") or is_deleting(pod)
+    ready = _condition(pod, "Ready")
+    is_ready = text(ready, "status") == "True"
+    ready_since = instant(ready, "lastTransitionTime") if is_ready else None
+    containers = _container_statuses(pod)
+    waiting_for = {text(container, "state", "waiting", "reason") for container in containers}
+    claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod, "spec", "volumes"))
+    return Pod(
+        namespace=required(pod, "metadata", "namespace"),
+        name=name,
+        node=text(pod, "spec", "nodeName"),
+        labels=string_map(pod, "labels"),
+        owner_kind=owner_kind,
+        owner_name=text(owner, "name"),
+        is_recreated=keeps_running and owner_kind not in ("Pod", "Node", "Job"),
+        has_ended=has_ended,
+        works=is_ready and not has_ended and not any(_is_looping(container, now) for container in containers),
+        ready_for=now - ready_since if ready_since else None,
+        awaits_volumes=phase == "Pending" and waiting_for <= {"ContainerCreating", "PodInitializing"},
+        reason=_reason(pod, now),
+        needs=read_needs(mapping(pod, "spec")),
+        claims=tuple(filter(None, claims)),
+    )
+
+
+def _kind_of(owner: Object) -> str:
+    """Other projects have kinds named DaemonSet or StatefulSet too, so the group tells them apart."""
+    group = text(owner, "apiVersion").rpartition("/")[0]
+    kind = text(owner, "kind")
+    return kind if group in ("", "apps", "batch") else f"{kind}.{group}"
+
+
+def _condition(pod: Object, name: str) -> Object:
+    for condition in items(pod, "status", "conditions"):
+        if text(condition, "type") == name:
+            return condition
+    return {}
+
+
+def _container_statuses(pod: Object) -> list[Object]:
+    return [*items(pod, "status", "initContainerStatuses"), *items(pod, "status", "containerStatuses")]
+
+
+def _is_looping(container: Object, now: datetime) -> bool:
+    """Return whether a running container has crashed repeatedly, and has not yet outlasted its last run."""
+    if (whole(container, "restartCount") or 0) < LOOPING_RESTARTS:
+        return False
+    started_at = instant(container, "state", "running", "startedAt")
+    last_start = instant(container, "lastState", "terminated", "startedAt")
+    last_end = instant(container, "lastState", "terminated", "finishedAt")
+    if not (started_at and last_start and last_end):
+        return False
+    last_run = last_end - last_start
+    return last_run < BACK_OFF_RESET and now - started_at < last_run + LONGER_RUN
+
+
+def _reason(pod: Object, now: datetime) -> str:
+    """Return the most specific reason in the pod's status. A termination message is left out, as it can quote a log."""
+    scheduled = _condition(pod, "PodScheduled")
+    if text(scheduled, "status") == "False":
+        return _with_message(scheduled)
+    for container in _container_statuses(pod):
+        if problem := _container_problem(container, now):
+            return f"container {text(container, 'name')}: {problem}"
+    status = mapping(pod, "status")
+    return _with_message(status) or _with_message(_condition(pod, "Ready")) or text(status, "phase") or "no status"
+
+
+def _container_problem(container: Object, now: datetime) -> str:
+    if _is_looping(container, now):
+        return "it keeps restarting"
+    if flag(container, "ready"):
+        return ""
+    waiting = mapping(container, "state", "waiting")
+    if text(waiting, "reason") == "CrashLoopBackOff":  # its message has only the delay, which keeps changing
+        last_run = mapping(container, "lastState", "terminated")
+        return f"CrashLoopBackOff after {_ending(last_run)}" if last_run else "CrashLoopBackOff"
+    if terminated := mapping(container, "state", "terminated"):
+        return _ending(terminated)
+    return _with_message(waiting)
+
+
+def _ending(terminated: Object) -> str:
+    return f"{text(terminated, 'reason') or 'Error'}, exit code {whole(terminated, 'exitCode') or 0}"
+
+
+def _with_message(status: Object) -> str:
+    return ": ".join(filter(None, (text(status, "reason"), text(status, "message"))))

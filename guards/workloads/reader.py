@@ -1,0 +1,78 @@
+"""The requests of one read of a workload cluster. They grow with the pods of one Node, and not with the cluster."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+from typing import TypeVar
+
+from guards.kube.access import CLAIM, Kind
+from guards.kube.api.client import Client
+from guards.kube.errors import NotFound
+from guards.kube.fields import instant, text
+from guards.kube.ports import Object
+from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
+from guards.workloads.controllers import CONTROLLER_KINDS, Controller, read_controller
+from guards.workloads.needs import NodeOffer, read_offer
+from guards.workloads.pods import Pod, read_pod
+
+T = TypeVar("T")
+
+KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTROLLER_KINDS}
+
+
+@dataclass
+class Reader:
+    """Implements `view.View` with the rights of `workload_access.WORKLOADS`. It lists the same pods only once."""
+
+    client: Client
+    now: datetime
+    _pods: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
+
+    def node(self, name: str) -> NodeOffer:
+        node = self._named(NODE, "", name, read_offer)
+        if node is None:
+            raise NotFound(f"Node {name} does not exist")
+        return node
+
+    def pods_on(self, node: str) -> list[Pod]:
+        return [pod for pod in self._list_pods(POD.where("spec.nodeName", node), "", "") if pod.node == node]
+
+    def pods_in(self, namespace: str, selector: str) -> list[Pod]:
+        return self._list_pods(POD, namespace, selector)
+
+    def controller(self, kind: str, namespace: str, name: str) -> Controller | None:
+        controller = self._named(KINDS[kind], namespace, name, partial(read_controller, kind=kind))
+        return controller if controller and not controller.is_deleting else None
+
+    def controllers(self, kind: str, namespace: str) -> list[Controller]:
+        controllers = self.client.list(KINDS[kind], namespace, "", partial(read_controller, kind=kind))
+        return [controller for controller in controllers if not controller.is_deleting]
+
+    def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
+        item = self._named(CLAIM, namespace, claim, dict) or {}
+        created_at = instant(item, "metadata", "creationTimestamp")
+        if created_at and created_at > created_before:
+            return None
+        return self._named(VOLUME, "", text(item, "spec", "volumeName"), read_volume)
+
+    def _list_pods(self, kind: Kind, namespace: str, selector: str) -> list[Pod]:
+        key = kind, namespace, selector
+        if key not in self._pods:
+            self._pods[key] = self.client.list(kind, namespace, selector, partial(read_pod, now=self.now))
+        return self._pods[key]
+
+    def _named(self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:
+        """Return one object, or None. A list by name costs the API server no more than a `get`, and saves that verb."""
+        if not name:
+            return None
+        for item in self.client.list(kind.where("metadata.name", name), namespace, "", dict):
+            if text(item, "metadata", "name") == name:
+                return read(item)
+        return None
+
+
+def require_access(client: Client) -> None:
+    """Make one cheap request for each kind that a `Reader` lists. Raises KubeError."""
+    for kind in (NODE, POD, CLAIM, VOLUME, *KINDS.values()):
+        client.list(kind.where("metadata.name", "capi-rollout-drill"), "", "", bool)

@@ -1,0 +1,46 @@
+"""What the decisions about workloads may look up. `reader.Reader` implements it."""
+
+from datetime import datetime
+from typing import Protocol
+
+from guards.storage.volumes import Volume
+from guards.workloads.controllers import Controller
+from guards.workloads.needs import NodeOffer
+from guards.workloads.pods import Pod
+
+
+class View(Protocol):
+    """A workload cluster at one moment. Any method can raise KubeError."""
+
+    @property
+    def now(self) -> datetime: ...
+
+    def node(self, name: str) -> NodeOffer:
+        """Raises NotFound if there is no such Node."""
+
+    def pods_on(self, node: str) -> list[Pod]: ...
+
+    def pods_in(self, namespace: str, selector: str) -> list[Pod]: ...
+
+    def controller(self, kind: str, namespace: str, name: str) -> Controller | None:
+        """Return None if it does not exist, or is being deleted."""
+
+    def controllers(self, kind: str, namespace: str) -> list[Controller]: ...
+
+    def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
+        """Return the volume that is bound to a claim, unless the claim is newer than this time."""
+
+
+def pods_of_controller(view: View, controller: Controller) -> list[Pod]:
+    selector = ",".join(f"{key}={value}" for key, value in controller.selector.labels.items())
+    pods = view.pods_in(controller.namespace, selector)
+    return [pod for pod in pods if controller.owns(pod) and not pod.has_ended]
+
+
+def pods_of_owner(view: View, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
+    """Return the pods of an owner whose object is not read, without those that only do a job for it."""
+    pods = []
+    for pod in view.pods_in(namespace, selector):
+        if (pod.owner_kind, pod.owner_name) == (kind, name) and pod.is_recreated and not pod.has_ended:
+            pods.append(pod)
+    return pods

@@ -1,0 +1,88 @@
+"""A new Node is Ready, but the pod of a DaemonSet crashes on it."""
+
+import re
+
+import pytest
+
+from guards.shared.naming import DELETE_MACHINE
+from guards.simulator import faults
+from tests.rollouts.explaining import WithAnOperator
+from tests.rollouts.replicated.terminal import Terminal
+from tests.support.workloads import WithWorkloads
+
+pytestmark = pytest.mark.thorough
+
+
+class Operated(WithWorkloads, WithAnOperator):
+    def installed(self):
+        return super().installed() | {"preconditions": "workloads"}
+
+
+def held(pool="w", *, checked=False, **parameters):
+    lab = Operated(pool)
+    if checked:
+        lab.check()
+    lab.crashing = {f"{pool}-4"}
+    lab.run(600, **parameters)
+    assert lab.removed == [f"{pool}-1"]
+    return lab
+
+
+def test_healthy_workloads_hold_nothing_and_page_nobody():
+    lab = WithWorkloads("cp", "w")
+    lab.run().succeeded()
+    assert lab.urgent == []
+    assert lab.records == []
+
+
+def test_page_names_the_workload_its_pod_the_node_and_the_reason():
+    lab = held(stuckAfter="4m")
+    (page,) = lab.urgent
+    print(page.text, lab.explain(lab.runs[0]), sep="\n\n")
+    for part in ("DaemonSet shop/driver", "pod driver-w-4", "Node w-4", "CrashLoopBackOff"):
+        assert part in page.text
+
+
+@pytest.mark.parametrize("checked", [False, True])
+@pytest.mark.parametrize("pool", ["cp", "w"])
+def test_ordinary_run_finishes_a_revert(pool, checked):
+    lab = held(pool, checked=checked)
+    lab.stop_run()
+    print(lab.explain(lab.runs[0]))
+    lab.revert(pool)
+    lab.advance(5)
+    print(lab.explain(lab.runs[0]))
+    lab.run().succeeded()
+    assert lab.removed == [f"{pool}-1", f"{pool}-4"]
+
+
+def test_broken_successor_does_not_become_the_baseline():
+    lab = held()
+    lab.crashing.add("w-5")
+    lab.stop_run()
+    lab.revert("w")
+    assert lab.run(900).exit is None
+    assert lab.removed == ["w-1", "w-4"]
+    assert lab.only_record["baseline"]["node"] == "w-1"
+
+
+@pytest.mark.parametrize("checked", [False, True])
+def test_machine_that_dies_meanwhile_is_repaired(checked):
+    lab = held(checked=checked)
+    lab.after(60, faults.power_loss, lab, "w-2")
+    lab.after(61, Terminal(lab).run, f"kubectl annotate machines.cluster.x-k8s.io w-2 {DELETE_MACHINE}=true")
+    run = lab.rerun(900)
+    assert lab.removed == ["w-1", "w-2"]
+    assert "w-2 has no baseline" in run.logged("baseline")
+
+
+def test_printed_skip_accepts_the_loss_once():
+    lab = held()
+    lab.crashing.add("w-5")
+    advice = lab.explain(lab.runs[0])
+    print(advice)
+    command = re.search(r"gate skip .*--workloads", advice)[0]
+    assert Terminal(lab).run(f"capi-rollout {command} --yes").exit == 0
+    assert Terminal(lab).run(f"capi-rollout {command} --yes").exit == 3
+    lab.rerun(900)
+    assert lab.removed == ["w-1", "w-2"]
