@@ -100,8 +100,9 @@ runs:
   means: No stalled or suspended run keeps the next one from starting.
   do: Run `capi-rollout explain`.
 self-managed:
-  means: If a cluster in enforce mode manages itself, Argo's controller and the run's pods still have a Node while one worker is replaced.
-  do: Add a worker, widen their `nodeSelector`, or let them tolerate the control plane's taint.
+  means: If a cluster [manages itself](install.md#self-managed-clusters), no selector, affinity, taint, address or volume ties Argo, a provider or
+    the run's pods to one Node.
+  do: Remove the tie that the message names. **A provider that is wiped with its Node cannot reinstall that host.**
 sync-period:
   means: In enforce mode, Cluster API's core and kubeadm controllers run with `--sync-period=1m`, so that they use a permit within about a
     minute. `syncPeriod` states their period. This affects speed, and not safety.
@@ -117,6 +118,10 @@ template:
 trigger:
   means: The EventBus, EventSource and Sensor, which start runs automatically, are ready.
   do: Read the log of the pod that is not ready.
+undrained:
+  means: With Sidero Labs' Talos provider, the control-plane Nodes are tainted and run no application, because they are
+    [usually not drained](providers.md#talos-control-planes-are-not-drained). DaemonSets, Jobs and stateless pods in `kube-system` do not count.
+  do: Move the applications to workers, or add a hook that drains the Node. The warning remains with a hook. `-o json` lists every application.
 volumes:
   means: For every bound volume in the workload cluster, `storage` or `volumes` says [what protects its data](storage.md).
   do: See [unguarded-volume](#unguarded-volume).

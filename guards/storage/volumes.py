@@ -235,13 +235,13 @@ def read_volume(item: Object) -> Volume:
         claim_uid=text(item, "spec", "claimRef", "uid"),
         bound=bool(claim) and text(item, "status", "phase") not in ("Available", "Released", "Failed"),
         is_path=is_path,
-        terms=tuple(map(_term, terms)),
+        terms=tuple(map(read_term, terms)),
         storage_class=text(item, "spec", "storageClassName"),
         source=_source(item),
     )
 
 
-def _term(term: Object) -> Term:
+def read_term(term: Object) -> Term:
     return Term(_requirements(term, "matchExpressions"), _requirements(term, "matchFields"))
 
 

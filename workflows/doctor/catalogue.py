@@ -40,6 +40,7 @@ from workflows.doctor.checks import (
     sync_period,
     trigger,
     unattended,
+    undrained,
     volumes,
 )
 from workflows.doctor.collect import accounts
@@ -249,9 +250,9 @@ CHECKS = (
     ),
     Check(
         "self-managed",
-        "enforce mode on a self-managed cluster: Argo Workflows and the steps can run with one worker gone",
+        "in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
         "kubectl describe nodes",
-        gate.if_enforced(scheduling.self_managed),
+        scheduling.self_managed,
         is_prerequisite=True,
     ),
     Check(
@@ -294,6 +295,13 @@ CHECKS = (
         "`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
         "capi-rollout plan",
         volumes.accounted,
+    ),
+    Check(
+        "undrained",
+        "with Sidero Labs' Talos provider: no application runs on the control plane, where PodDisruptionBudgets do "
+        "not apply and databases do not switch over",
+        "kubectl get pods -A -o wide",
+        undrained.applications,
     ),
     Check(
         "hooks",

@@ -29,8 +29,10 @@ from guards.kube.permits import PolicyProblem, enforcement, with_status
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.hooks import Phase
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, lease_name, permit_name, policy_name
-from workflows.doctor import access, volumes
+from guards.storage.volumes import NODE, local_volumes
+from workflows.doctor import access, undrained, volumes
 from workflows.doctor.controllers import IMAGE, config_map_of
+from workflows.doctor.dependencies import claims_of, config_maps_of, dependencies
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import (
     BINDING,
@@ -56,7 +58,6 @@ from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import objects, protection
 from workflows.manifests.hook_needs import Need, needs_of
 from workflows.manifests.metadata import BACKSTOP
-from workflows.plan.ahead import NODE
 from workflows.sensor import NAME as TRIGGER
 from workflows.sensor import names
 from workflows.site import Site, strict
@@ -72,11 +73,13 @@ def look(client: Client, site: Site) -> Facts:
 
     Raise KubeError if an initial discovery request, which any API server answers, fails.
     """
+    facts = read(client, site)
     return replace(
-        read(client, site),
+        facts,
         denied={account: _answer(partial(_denied, client, site, account)) for account in accounts(site)},
         access=access.review(client, site),
         volumes=volumes.surveys(client, site),
+        undrained=undrained.surveys(client, facts),
         health_checks=try_checks(
             client, site.argo.namespace, ((c.namespace, c.name, k) for c in site.enforced for k in checks_of(site, c))
         ),
@@ -115,7 +118,7 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
     single |= fetched((need.kind, site.argo.namespace, need.name) for need in needs)
     if any(need.kind is CLAIM for need in needs):
         many[STORAGE_CLASS, EVERYWHERE] = _answer(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
-    return Facts(
+    facts = Facts(
         site=site,
         now=client.now(),
         context=client.connection.context,
@@ -126,6 +129,26 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
         denied={},
         proofs={},
     )
+    with suppress(KubeError):  # the check `self-managed` meets the same error, and reports it
+        if facts.self_managed_cluster():
+            return _with_dependencies(client, facts)
+    return facts
+
+
+def _with_dependencies(client: Client, facts: Facts) -> Facts:
+    """Add the ConfigMaps and volumes that could tie a controller to one Node."""
+    single = dict(facts.single)
+    claims = []
+    for deployment in dependencies(facts.all(DEPLOYMENT, EVERYWHERE)):
+        with suppress(Malformed):  # the other Deployments are still checked
+            for use in config_maps_of(deployment):
+                place = CONFIG_MAP, text(deployment, "metadata", "namespace"), use.name
+                if place not in single:
+                    single[place] = _answer(partial(client.get, *place))
+            claims += claims_of(deployment)
+    if claims:
+        facts = replace(facts, local_volumes=_answer(partial(local_volumes, client)))
+    return replace(facts, single=single)
 
 
 def _listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Object]:
@@ -265,8 +288,7 @@ def _many(site: Site) -> Iterator[tuple[Kind, str, str]]:
     yield from {(MACHINE_DEPLOYMENT, each.namespace, "") for each in site.clusters if each.exempt.machine_deployments}
     held = (cluster.namespace for cluster in site.enforced if strict.held_pools(site, cluster))
     yield from {(kind, namespace, "") for namespace in held for kind in (MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)}
-    if site.enforced:
-        yield NODE, EVERYWHERE, ""
+    yield NODE, EVERYWHERE, ""
 
 
 def namespaces(site: Site) -> list[str]:

@@ -11,11 +11,14 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import text
 from guards.kube.ports import Object
+from guards.storage.volumes import NODE, LocalVolume
 from workflows.connect.volumes import Survey
 from workflows.doctor.access import Access
-from workflows.doctor.kinds import CONFIG_MAP
+from workflows.doctor.kinds import CONFIG_MAP, EVERYWHERE
 from workflows.live.checks import Tried
 from workflows.live.mode import Proof
+from workflows.plan.ahead import cluster_of
+from workflows.plan.undrained import Undrained
 from workflows.site import Cluster, Site
 
 T = TypeVar("T")
@@ -64,6 +67,19 @@ class Facts:
     """The result of a dry-run test of the pool deletion protection for each Cluster with `protect: true`, keyed by
     (namespace, name).
     """
+    undrained: Mapping[str, Undrained] = field(default_factory=dict)
+    """What runs on the control-plane Nodes of each Cluster whose provider skips the drain, by NAMESPACE/NAME."""
+    local_volumes: list[LocalVolume] | KubeError = field(default_factory=list)
+    """The management cluster's node-local volumes. Read only if it manages itself, and a controller has a claim."""
+
+    def self_managed_cluster(self) -> Cluster | None:
+        """Return the configured cluster to which the management cluster's own Nodes belong."""
+        owners = {cluster_of(node) for node in self.all(NODE, EVERYWHERE)}
+        return next((cluster for cluster in self.site.clusters if (cluster.name, cluster.namespace) in owners), None)
+
+    def nodes_with_claim(self, claim: str) -> list[str]:
+        """Return the Nodes whose disks have the claim NAMESPACE/NAME. Empty if it is not node-local."""
+        return [local.node for local in _had(self.local_volumes) if local.volume.claim == claim]
 
     def proof(self, cluster: Cluster) -> Proof:
         return _had(self.proofs[cluster.namespace, cluster.name])

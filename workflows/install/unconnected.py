@@ -34,4 +34,5 @@ def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
             tried for tried in facts.health_checks if f"{tried.namespace}/{tried.cluster}" not in waiting
         ),
         volumes={name: survey for name, survey in facts.volumes.items() if name not in waiting},
+        undrained={name: survey for name, survey in facts.undrained.items() if name not in waiting},
     )

@@ -116,6 +116,7 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
     from workflows.plan.checks import check_insights
     from workflows.plan.hooks import hook_insights
     from workflows.plan.storage import in_place_insights, storage_insights
+    from workflows.plan.undrained import undrained_insights
 
     where = which.target()
     warn(where.unused)
@@ -128,7 +129,8 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
         ahead = replace(ahead, credential_ends=certificate_ends(client.connection.endpoint.certificate))
         steps = (*hook_insights(where.parameters.hooks), *storage_insights(where.parameters.storage))
         in_place = in_place_insights(client, where.parameters.storage or ahead.poll.parameters.storage)
-        return ahead, (*check_insights(client, ahead.now, where.parameters), *in_place, *steps)
+        undrained = undrained_insights(client, ahead)
+        return ahead, (*check_insights(client, ahead.now, where.parameters), *undrained, *in_place, *steps)
 
 
 def _tell(found: "Plan | Commits", output: Form, *, files: bool) -> None:

@@ -146,7 +146,7 @@ class Installation(Management):
 KINDS = (
     *("Namespace", "ServiceAccount", "Secret", "ConfigMap", "Pod", "Deployment", "Node"),
     *("Workflow", "WorkflowTemplate", "Sensor", "EventSource", "EventBus"),
-    "ValidatingAdmissionPolicyBinding",
+    *("PersistentVolume", "PersistentVolumeClaim", "ValidatingAdmissionPolicyBinding"),
 )
 
 

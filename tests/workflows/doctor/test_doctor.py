@@ -20,6 +20,7 @@ from tests.support.cli.doctor import doctor as doctor
 from tests.support.cli.fakeapi import kubeconfig, not_found, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Installation
+from tests.support.cli.self_managed import TAINT, control_plane_node, worker_node
 from tests.support.talos.pki import Authority, talosconfig
 from workflows.doctor.catalogue import CHECKS
 from workflows.site import load
@@ -46,6 +47,7 @@ def test_doctor_passes_complete_installation_and_changes_nothing(
     cluster.apply(load(config))
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "capi-rollout-notify", "namespace": "argo"}}
     cluster.objects.append(secret | {"data": {"url": "eA=="}})
+    cluster.objects += [control_plane_node(1, taints=[TAINT]), worker_node(2), worker_node(3)]
     with closing(Source()) as workload:
         workload.may.add(("list", "leases"))
         cluster.connect(workload.kubeconfig())
@@ -341,7 +343,7 @@ def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"pull-secrets", "context", "clusters", "credentials", "notify", "health-checks", "volumes"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
-    elsewhere |= {"pod-security", "backstop", "expiry"}
+    elsewhere |= {"pod-security", "backstop", "expiry", "undrained"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

@@ -148,6 +148,8 @@ def test_doctor_warns_if_self_managed_cluster_has_no_spare_node_for_argo_pods(
 ) -> None:
     cluster.objects.append(node("cp", {ROLE: ""}, taints=[{"key": ROLE, "effect": "NoSchedule"}]))
     cluster.objects += [node("w1", {"disk": "ssd"}), node("w2", {}, unschedulable=cordoned)]
+    for name in ("capi-controller", "cacppt", "controller-manager"):
+        cluster.the("Deployment", name)["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists"}]
     cluster.the("Deployment", "workflow")["spec"]["template"]["spec"].update(argo)
     code, rows = problems(doctor, "self-managed")
     assert (code, [row.split()[1] for row in rows]) == (0, warned)

@@ -1,56 +1,124 @@
-"""Check that the rollout's pods and Argo's controller have a Node to run on while a self-managed cluster replaces a
-worker.
+"""Check that nothing which a rollout depends on is tied to one Node of a cluster that manages itself.
+
+That Node is wiped like the others, and the controller that should reinstall it would be gone with it.
 """
 
+import re
 from collections.abc import Iterator
+from pathlib import PurePosixPath
 
-from guards.kube.fields import at, describe, flag, items, label, strings, text
+from guards.kube.errors import KubeError
+from guards.kube.fields import describe, items, strings, text, texts
 from guards.kube.ports import Object
+from guards.storage.volumes import NODE, read_node
 from workflows.doctor.checks.programs import running
+from workflows.doctor.dependencies import SIDERO, claims_of, config_maps_of, dependencies, pod_spec
 from workflows.doctor.facts import Facts
-from workflows.doctor.kinds import EVERYWHERE
+from workflows.doctor.kinds import CONFIG_MAP, DEPLOYMENT, EVERYWHERE
+from workflows.doctor.placement import REQUIRED, placement_of
 from workflows.doctor.rows import Row, good, unknown
-from workflows.plan.ahead import NODE, cluster_of
-from workflows.site import Cluster
+from workflows.holding.deployments import container_of, option
 
-CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
+_MANUAL = "docs/install.md#self-managed-clusters"
+_ALLOW_TWO_NODES = f"let it run on at least two Nodes: {_MANUAL}"
+_MOVE_THE_ADDRESS = f"give it an address that moves between Nodes: {_MANUAL}"
+_MOVE_THE_DATA = f"give it a volume that other Nodes can mount: {_MANUAL}"
+_SYSTEM_PATHS = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/log", "/var/run")
+"""The host paths that every Node provides. Sidero, for example, mounts /dev/net/tun."""
 
 
-def self_managed(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    nodes = facts.all(NODE, EVERYWHERE)
-    if not any(cluster_of(node) == (cluster.name, cluster.namespace) for node in nodes):
-        yield good(f"{cluster.namespace}/{cluster.name} does not manage itself")
+def self_managed(facts: Facts) -> Iterator[Row]:
+    cluster = facts.self_managed_cluster()
+    if cluster is None:
+        yield good("not needed: no cluster manages itself")
         return
-    controllers = running(facts, "workflow-controller")
-    if not controllers:
-        yield unknown("no Deployment runs workflow-controller, so its placement is unknown")
-    for each in controllers:
-        yield _placement(describe(each), at(each, "spec", "template", "spec"), nodes)
+    nodes = facts.all(NODE, EVERYWHERE)
+    warnings = []
+    if not running(facts, "workflow-controller"):
+        warnings.append(unknown("no Deployment runs workflow-controller, so its placement is unknown"))
+    for deployment in dependencies(facts.all(DEPLOYMENT, EVERYWHERE)):
+        warnings += _ties(facts, deployment, nodes)
     steps = facts.site.pod_template.model_dump(mode="json", by_alias=True)
-    yield _placement("the steps (podTemplate)", steps, nodes)
+    warnings += _scheduling_ties("the steps (podTemplate)", steps, nodes)
+
+    yield from dict.fromkeys(warnings)
+    if not warnings:
+        seen = "Argo, the providers and the steps can move to another Node (free capacity is not checked)"
+        yield good(f"{cluster.namespace}/{cluster.name}: {seen}")
 
 
-def _placement(who: str, pod: Object, nodes: list[Object]) -> Row:
-    eligible = [node for node in nodes if _is_schedulable(node) and _matches(pod, node)]
-    if len(eligible) < 2 and all(label(node, CONTROL_PLANE_ROLE) is None for node in eligible):
-        where = f"only on worker {text(eligible[0], 'metadata', 'name')}" if eligible else "on no Node"
-        return unknown(f"{who} can run {where}; add a worker, widen the nodeSelector or tolerate {CONTROL_PLANE_ROLE}")
-    if at(pod, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution"):
-        return unknown(f"{who} has a required node affinity, which doctor does not evaluate")
-    return good(f"{who} can run on {len(eligible)} of {len(nodes)} Nodes (free capacity is not checked)")
+def _ties(facts: Facts, deployment: Object, nodes: list[Object]) -> Iterator[Row]:
+    try:
+        yield from _scheduling_ties(describe(deployment), pod_spec(deployment), nodes)
+        yield from _address_ties(facts, deployment, nodes)
+        yield from _volume_ties(facts, deployment)
+    except KubeError as error:
+        yield unknown(f"{describe(deployment)} could not be checked: {error}")
 
 
-def _is_schedulable(node: Object) -> bool:
-    conditions = {text(each, "type"): text(each, "status") for each in items(node, "status", "conditions")}
-    return conditions.get("Ready") == "True" and not flag(node, "spec", "unschedulable")
+def _scheduling_ties(subject: str, spec: Object, nodes: list[Object]) -> Iterator[Row]:
+    eligible, limits = placement_of(spec, nodes)
+    if len(eligible) < 2:
+        where = f"only on Node {text(eligible[0], 'metadata', 'name')}" if eligible else "on no Node"
+        reason = f", because of {' and '.join(limits)}" if limits else ""
+        yield unknown(f"{subject} can run {where}{reason}", _ALLOW_TWO_NODES)
+    elif items(spec, "affinity", "podAffinity", REQUIRED):
+        yield unknown(f"{subject} must run beside other pods, and doctor does not evaluate whether those can move")
 
 
-def _matches(pod: Object, node: Object) -> bool:
-    taints = [taint for taint in items(node, "spec", "taints") if text(taint, "effect") != "PreferNoSchedule"]
-    tolerated = all(any(_tolerates(each, taint) for each in items(pod, "tolerations")) for taint in taints)
-    return tolerated and all(label(node, key) == value for key, value in strings(pod, "nodeSelector").items())
+def _address_ties(facts: Facts, deployment: Object, nodes: list[Object]) -> Iterator[Row]:
+    node_by_address: dict[str, str] = {}
+    for node in map(read_node, nodes):
+        node_by_address |= dict.fromkeys(node.addresses, node.name)
+    for setting in _settings(facts, deployment):
+        if setting.upper().startswith("NO_PROXY="):
+            continue
+        addresses = [host for host in _hosts_in(setting) if host in node_by_address]
+        # A list of several Nodes survives the loss of one. The setting is not printed: it may contain a password.
+        if len({node_by_address[address] for address in addresses}) == 1:
+            address = addresses[0]
+            seen = f"{describe(deployment)} depends on {address}, the address of Node {node_by_address[address]}"
+            yield unknown(seen, _MOVE_THE_ADDRESS)
+    if _announces_host_address(deployment):
+        seen = f"{describe(deployment)} has no --api-endpoint, so it announces the address of its current Node"
+        yield unknown(seen, _MOVE_THE_ADDRESS)
 
 
-def _tolerates(toleration: Object, taint: Object) -> bool:
-    applies = all(text(toleration, field) in ("", text(taint, field)) for field in ("key", "effect"))
-    return applies and (text(toleration, "operator") == "Exists" or text(toleration, "value") == text(taint, "value"))
+def _settings(facts: Facts, deployment: Object) -> Iterator[str]:
+    """Yield the arguments of each container, and its environment variables as NAME=VALUE. Secrets are not read."""
+    for container in items(pod_spec(deployment), "containers"):
+        yield from texts(container, "command")
+        yield from texts(container, "args")
+        for variable in items(container, "env"):
+            yield f"{text(variable, 'name')}={text(variable, 'value')}"
+    for use in config_maps_of(deployment):
+        config_map = facts.get(CONFIG_MAP, text(deployment, "metadata", "namespace"), use.name)
+        for key, value in strings(config_map or {}, "data").items():
+            if use.key in ("", key):
+                yield f"{key}={value}"
+
+
+def _hosts_in(setting: str) -> Iterator[str]:
+    """Yield each word of a setting that could be a host name or an IP address, without its port."""
+    for word in re.findall(r"[\w.:-]+", setting):
+        is_ipv6 = word.count(":") > 1
+        yield word if is_ipv6 else word.partition(":")[0]
+
+
+def _announces_host_address(deployment: Object) -> bool:
+    """Return whether this is Sidero with its default endpoint, which is the variable API_ENDPOINT."""
+    for variable in items(container_of(deployment, SIDERO) or {}, "env"):
+        source = text(variable, "valueFrom", "fieldRef", "fieldPath")
+        if text(variable, "name") == "API_ENDPOINT" and source == "status.hostIP":
+            return option(deployment, "api-endpoint", image=SIDERO) in ("", "-")
+    return False
+
+
+def _volume_ties(facts: Facts, deployment: Object) -> Iterator[Row]:
+    for volume in items(pod_spec(deployment), "volumes"):
+        path = text(volume, "hostPath", "path")
+        if path and not any(map(PurePosixPath(path).is_relative_to, _SYSTEM_PATHS)):
+            yield unknown(f"{describe(deployment)} keeps files in {path} on its Node", _MOVE_THE_DATA)
+    for claim in claims_of(deployment):
+        for node in facts.nodes_with_claim(claim):
+            yield unknown(f"{describe(deployment)} mounts the claim {claim}, which is on Node {node}", _MOVE_THE_DATA)

@@ -1,0 +1,30 @@
+"""Check that no application runs on a control-plane Node that is removed without a drain."""
+
+from collections.abc import Iterator
+
+from workflows.doctor.facts import Facts
+from workflows.doctor.rows import Row, good, unknown
+from workflows.plan.undrained import DRAIN_HOOK, Undrained
+from workflows.site import Cluster, Site
+
+
+def applications(facts: Facts) -> Iterator[Row]:
+    if not facts.undrained:
+        yield good("not needed: no control plane has Sidero Labs' Talos provider")
+    for cluster in facts.site.clusters:
+        name = f"{cluster.namespace}/{cluster.name}"
+        if name in facts.undrained:
+            yield _row(facts.site, cluster, facts.undrained[name]).about(name)
+
+
+def _row(site: Site, cluster: Cluster, undrained: Undrained) -> Row:
+    if not undrained.warning:
+        return good("the control-plane Nodes are tainted, and run no application")
+    if not undrained.error:
+        return unknown(undrained.warning, f"move the applications to workers, or follow {DRAIN_HOOK}")
+    if not site.enforces(cluster):
+        # No command would clear this warning, because `connect` grants no access to pods in watch mode.
+        return good("not enabled: its pods are not read in watch mode")
+    if not site.preconditions.local_volumes:
+        return unknown(undrained.warning, "set preconditions.allVolumes: true, then run `capi-rollout install`")
+    return unknown(undrained.warning, f"capi-rollout connect --cluster {cluster.namespace}/{cluster.name}")

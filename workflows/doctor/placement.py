@@ -1,0 +1,68 @@
+"""Work out on which Nodes the scheduler may place a pod. Free capacity and other pods are not considered."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from guards.kube.fields import flag, items, label, mapping, strings, text
+from guards.kube.ports import Object
+from guards.storage.volumes import is_ready, read_node, read_term
+
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+class Placement(NamedTuple):
+    nodes: list[Object]
+    limits: list[str]
+    """What excludes the other Nodes."""
+
+
+def placement_of(pod_spec: Object, nodes: list[Object]) -> Placement:
+    # A pod with a nodeName bypasses the scheduler.
+    if name := text(pod_spec, "nodeName"):
+        return Placement([node for node in nodes if text(node, "metadata", "name") == name], ["its nodeName"])
+    limits = []
+    for limit, admits in _FILTERS.items():
+        remaining = [node for node in nodes if admits(pod_spec, node)]
+        if len(remaining) < len(nodes):
+            limits.append(limit)
+        nodes = remaining
+    return Placement(nodes, limits)
+
+
+def _matches_selector(pod_spec: Object, node: Object) -> bool:
+    return all(label(node, key) == value for key, value in strings(pod_spec, "nodeSelector").items())
+
+
+def _matches_affinity(pod_spec: Object, node: Object) -> bool:
+    affinity = mapping(pod_spec, "affinity", "nodeAffinity", REQUIRED)
+    if not affinity:
+        return True
+    return any(read_term(term).selects(read_node(node)) for term in items(affinity, "nodeSelectorTerms"))
+
+
+def _is_schedulable(_pod_spec: Object, node: Object) -> bool:
+    return is_ready(node) and not flag(node, "spec", "unschedulable")
+
+
+def _tolerates_taints(pod_spec: Object, node: Object) -> bool:
+    for taint in items(node, "spec", "taints"):
+        if text(taint, "effect") == "PreferNoSchedule":
+            continue
+        if not any(_tolerates(toleration, taint) for toleration in items(pod_spec, "tolerations")):
+            return False
+    return True
+
+
+def _tolerates(toleration: Object, taint: Object) -> bool:
+    # An empty key or effect matches every taint.
+    if any(text(toleration, field) not in ("", text(taint, field)) for field in ("key", "effect")):
+        return False
+    return text(toleration, "operator") == "Exists" or text(toleration, "value") == text(taint, "value")
+
+
+_FILTERS: dict[str, Callable[[Object, Object], bool]] = {
+    "its nodeSelector": _matches_selector,
+    "its node affinity": _matches_affinity,
+    "Nodes that are cordoned or not Ready": _is_schedulable,
+    "taints that it does not tolerate": _tolerates_taints,
+}

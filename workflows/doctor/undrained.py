@@ -1,0 +1,31 @@
+"""Read what runs on the control-plane Nodes of each cluster whose provider does not drain them."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+from guards.checks.session import WorkloadCluster
+from guards.kube.api.client import Client
+from guards.kube.capi.control_planes.talos import TALOS
+from guards.kube.errors import KubeError
+from workflows.doctor.facts import Facts
+from workflows.live.checks import AT_ONCE, secrets_in
+from workflows.plan.undrained import Undrained, read_undrained
+from workflows.site import Cluster
+
+
+def surveys(client: Client, facts: Facts) -> dict[str, Undrained]:
+    """Return the result for each such cluster, by NAMESPACE/NAME."""
+    site = facts.site
+    secrets = secrets_in(client, site.argo.namespace)
+    try:
+        self_managed = facts.self_managed_cluster()
+    except KubeError:
+        self_managed = None  # the stored kubeconfig may still work
+
+    def survey(cluster: Cluster) -> Undrained:
+        workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        return read_undrained(client, workload, manages_itself=cluster is self_managed)
+
+    clusters = [cluster for cluster in site.clusters if site.adapter_of(cluster) is TALOS]
+    with ThreadPoolExecutor(AT_ONCE) as threads:
+        results = threads.map(survey, clusters)
+    return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}

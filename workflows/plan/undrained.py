@@ -1,0 +1,130 @@
+"""The applications on control-plane Nodes that are removed without a drain, for `plan` and `doctor`.
+
+Sidero Labs' Talos provider deletes the Node right after the Machine. Cluster API then usually finds no Node to drain.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import NamedTuple
+
+from guards.checks.outcome import Unusable
+from guards.checks.session import WorkloadCluster
+from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.wording import plural
+from guards.kube.api.client import Client
+from guards.kube.errors import KubeError
+from guards.kube.fields import annotation, controller, items, label, text
+from guards.kube.ports import Object
+from guards.parameters import Scope
+from guards.probes.circumstances import deletes_nodes_at_once
+from guards.probes.volumes import SECONDS
+from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.volumes import NODE, POD
+from workflows.live.checks import secrets_in
+from workflows.live.insight import Insight, Level
+from workflows.plan.ahead import Ahead
+
+CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
+DRAIN_HOOK = "docs/hooks.md#drain-a-talos-control-plane-node"
+NO_DRAIN = "Talos control-plane Nodes are usually not drained"
+_IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
+"""A drain would not move the pods of the first two, and would interrupt those of the others too."""
+
+
+@dataclass(frozen=True, slots=True)
+class Undrained:
+    """What runs on the control-plane Nodes of one cluster."""
+
+    applications: tuple[str, ...] = ()
+    """Each as `Kind NAMESPACE/NAME`. Those with a volume claim come first."""
+    is_schedulable: bool = False
+    """Whether one of the Nodes has no taint that keeps applications away."""
+    error: str = ""
+    """Why the Nodes or their pods could not be read."""
+
+    @property
+    def warning(self) -> str:
+        """What the missing drain means for this cluster. Empty if it is known to be harmless."""
+        if self.error:
+            return f"{NO_DRAIN}, and their pods could not be read: {self.error}"
+        if self.applications:
+            count = plural(len(self.applications), "application")
+            return f"{NO_DRAIN}, so {count} would stop abruptly: {', '.join(self.applications)}"
+        if self.is_schedulable:
+            return f"{NO_DRAIN}. They run no application now, but one that is scheduled there would stop abruptly"
+        return ""
+
+
+class _Application(NamedTuple):
+    is_stateless: bool
+    name: str
+
+
+def undrained_insights(management: Client, ahead: Ahead) -> Iterator[Insight]:
+    """Warn if the rollout replaces control-plane machines whose applications get no drain."""
+    snapshot = ahead.poll.snapshot
+    control_planes = [pool for pool in ahead.poll.pools if pool.scope is Scope.CONTROL_PLANE]
+    if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
+        return
+    secrets = secrets_in(management, ahead.now.namespace)
+    workload = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
+    undrained = read_undrained(management, workload, manages_itself=bool(ahead.manages_itself))
+    if undrained.warning:
+        yield Insight(
+            level=Level.INFO if undrained.error else Level.WARNING,
+            what=undrained.warning,
+            impact=f"No PodDisruptionBudget applies and no database switches over, except with a hook: {DRAIN_HOOK}",
+        )
+
+
+def read_undrained(management: Client, workload: WorkloadCluster, *, manages_itself: bool) -> Undrained:
+    """Read the control-plane Nodes and their pods. A cluster that manages itself needs no stored kubeconfig."""
+    try:
+        if manages_itself:
+            return _read(management)
+        with workload.session(KUBECONFIGS, SECONDS) as reader:
+            return _read(reader)
+    except (KubeError, OSError, Unusable, ValueError) as error:
+        return Undrained(error=str(error))
+
+
+def _read(reader: Client) -> Undrained:
+    nodes = reader.list(NODE, "", CONTROL_PLANE_ROLE, dict)
+    if not nodes:
+        return Undrained(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
+    node_names = {text(node, "metadata", "name") for node in nodes}
+    applications = filter(None, reader.list(POD, "", "", partial(_application_on, node_names)))
+    names = dict.fromkeys(application.name for application in sorted(applications))
+    return Undrained(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
+
+
+def _accepts_applications(node: Object) -> bool:
+    return all(text(taint, "effect") == "PreferNoSchedule" for taint in items(node, "spec", "taints"))
+
+
+def _application_on(node_names: Collection[str], pod: Object) -> _Application | None:
+    """Return the pod's application, if the pod runs on one of these Nodes and would gain from a drain."""
+    if text(pod, "spec", "nodeName") not in node_names or text(pod, "status", "phase") in ("Succeeded", "Failed"):
+        return None
+    kind, name = _owner_of(pod)
+    if kind in _IGNORED_OWNERS or annotation(pod, "kubernetes.io/config.mirror"):
+        return None
+    namespace = text(pod, "metadata", "namespace")
+    is_stateless = not any("persistentVolumeClaim" in volume for volume in items(pod, "spec", "volumes"))
+    # Add-ons such as CoreDNS tolerate the control plane's taint, so nearly every cluster would get the warning.
+    if namespace == "kube-system" and is_stateless:
+        return None
+    return _Application(is_stateless, f"{kind} {namespace}/{name}")
+
+
+def _owner_of(pod: Object) -> tuple[str, str]:
+    """Return the kind and name by which the user knows the pod's workload."""
+    owner = controller(pod)
+    if owner is None:
+        return "Pod", text(pod, "metadata", "name")
+    kind, name = text(owner, "kind"), text(owner, "name")
+    template_hash = label(pod, "pod-template-hash")
+    if kind == "ReplicaSet" and template_hash:
+        return "Deployment", name.removesuffix(f"-{template_hash}")
+    return kind, name
