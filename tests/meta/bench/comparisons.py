@@ -53,7 +53,7 @@ def requests(nodes: int, pods: int) -> tuple[int, int]:
         objects += [*deployments, *map(node, names)]
         for name in names:
             objects += [pod(owner, name) for owner in (DRIVER, *deployments)]
-    now = datetime.now(UTC)
+    now = datetime(2026, 1, 5, tzinfo=UTC)
     before = Counted(objects)
     baseline = baseline_of(Reader(before, now), "w-0")
     after = Counted(objects)
