@@ -6,6 +6,7 @@ This verifies owner chains by UID, and compares each machine with its pool's spe
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Ready, Snapshot, Topology
 from guards.kube.capi import machine_sets, topology
@@ -14,13 +15,14 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.health_checks import HealthCheckRow, health_checks
-from guards.kube.capi.machines import MachineRow, Sight
+from guards.kube.capi.machine_health import Health
+from guards.kube.capi.machines import MachineRow
 from guards.kube.capi.references import Reference
 from guards.kube.capi.rows import PoolRow
 from guards.kube.capi.templates import Fingerprints, earlier_values, template_fingerprint
 from guards.parameters import Role, Scope
 
-UNSEEN = Sight()
+UNKNOWN_HEALTH = Health()
 """The health status of a Machine that has no conditions."""
 
 
@@ -57,50 +59,61 @@ class _Owners:
     sets: Mapping[str, PoolRow]
     sets_of: Mapping[str, list[PoolRow]]
     """UID of a MachineDeployment -> its MachineSets."""
-    why: machine_sets.Reasons
+    outdated: machine_sets.Reasons
     """The reasons why each MachineSet's machines are outdated, by MachineSet UID."""
     assessment: Assessment
     """The control-plane adapter's prediction of which machines are outdated and which is removed next."""
 
 
+class _Membership(NamedTuple):
+    """The pool of a Machine, or the reason why it has none."""
+
+    pool: str = ""
+    why_outdated: tuple[str, ...] = ()
+    why_orphaned: str = ""
+
+
 def assemble(rows: Rows, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
     owners = _owners(rows, taken_at + server_ahead)
-    before_1_9 = not any(row.sight for row in rows.machines)
-    pools = [_control_plane(rows.control_plane, rows, owners.assessment)] if rows.control_plane else []
-    pools += [_deployment(row, owners, rows.cluster.topology) for row in owners.deployments.values()]
+    pools = []
+    if rows.control_plane:
+        pools.append(_control_plane(rows.control_plane, rows, owners.assessment))
+    for deployment in owners.deployments.values():
+        pools.append(_deployment(deployment, owners, rows.cluster.topology))
+
+    # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
+    before_1_9 = not any(row.health for row in rows.machines)
+    machines = [_machine(row, rows, owners, before_1_9) for row in rows.machines]
+    machine_labels = [(row.name, row.labels) for row in rows.machines]
     return Snapshot(
         taken_at=taken_at,
         cluster=rows.cluster,
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
-        machines=tuple(
-            sorted((_machine(row, rows, owners, before_1_9) for row in rows.machines), key=lambda one: one.name)
-        ),
+        machines=tuple(sorted(machines, key=lambda machine: machine.name)),
         notes=(*_notes(rows, before_1_9), *owners.assessment.notes),
-        health_checks=health_checks(
-            rows.health_checks, rows.cluster.name, [(row.name, row.labels) for row in rows.machines]
-        ),
+        health_checks=health_checks(rows.health_checks, rows.cluster.name, machine_labels),
         server_ahead=server_ahead,
     )
 
 
 def _owners(rows: Rows, now: datetime) -> _Owners:
     deployments = {row.uid: row for row in rows.deployments if row.cluster == rows.cluster.name}
-    sets = {row.uid: row for row in rows.machine_sets if _owned_by(row, "MachineDeployment", deployments)}
+    sets = {row.uid: row for row in rows.machine_sets if _is_owned_by(row, "MachineDeployment", deployments)}
     sets_of: dict[str, list[PoolRow]] = {uid: [] for uid in deployments}
-    for one in sets.values():
-        sets_of[one.owner.uid].append(one)
-    why: dict[str, tuple[str, ...]] = {}
-    for uid, row in deployments.items():
-        why |= machine_sets.reasons(row, sets_of[uid], now)
-    return _Owners(deployments, sets, sets_of, why, _assessment(rows, now))
+    for machine_set in sets.values():
+        sets_of[machine_set.owner.uid].append(machine_set)
+    outdated: dict[str, tuple[str, ...]] = {}
+    for uid, deployment in deployments.items():
+        outdated |= machine_sets.reasons(deployment, sets_of[uid], now)
+    return _Owners(deployments, sets, sets_of, outdated, _assessment(rows, now))
 
 
-def _owned_by(row: MachineRow | PoolRow, kind: str, owners: Mapping[str, PoolRow]) -> bool:
+def _is_owned_by(row: MachineRow | PoolRow, kind: str, owners: Mapping[str, PoolRow]) -> bool:
     return row.owner.kind == kind and row.owner.uid in owners
 
 
 def _notes(rows: Rows, before_1_9: bool) -> Iterator[str]:
-    if before_1_9 and any(row.stand_in for row in rows.machines):
+    if before_1_9 and any(row.legacy_health for row in rows.machines):
         yield (
             "Cluster API before 1.9 writes no v1beta2 conditions: NodeHealthy stands in for Ready, "
             "upgrade to see deleting and provisioning states"
@@ -117,30 +130,41 @@ def _adapter(row: PoolRow) -> Adapter:
 
 
 def _assessment(rows: Rows, now: datetime) -> Assessment:
-    if (plane := rows.control_plane) is None:
+    pool = rows.control_plane
+    if pool is None:
         return Assessment({})
-    members = [
-        replace(m.member, origin=rows.infrastructure.get(m.infrastructure), config=rows.talos_configs.get(m.bootstrap))
-        for m in rows.machines
-        if m.member and _is_of(m, plane)
-    ]
-    cluster = rows.cluster
-    paused = f"Cluster {cluster.name}" if cluster.paused else f"{plane.kind} {plane.name}" if plane.paused else ""
-    return _adapter(plane).assess(
-        ControlPlane(plane.name, plane.state, members, now, cluster.failure_domains, paused, rows.events)
-    )
+
+    members = []
+    for machine in rows.machines:
+        if machine.member and _is_member_of(machine, pool):
+            origin = rows.infrastructure.get(machine.infrastructure)
+            config = rows.talos_configs.get(machine.bootstrap)
+            members.append(replace(machine.member, origin=origin, config=config))
+
+    paused = ""
+    if rows.cluster.paused:
+        paused = f"Cluster {rows.cluster.name}"
+    elif pool.paused:
+        paused = f"{pool.kind} {pool.name}"
+    domains = rows.cluster.failure_domains
+    control_plane = ControlPlane(pool.name, pool.state, members, now, domains, paused, rows.events)
+    return _adapter(pool).assess(control_plane)
 
 
 def _control_plane(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
-    paused, adapter = (f"{row.kind} {row.name}",) if row.paused else (), _adapter(row)
+    adapter = _adapter(row)
+    remediating = []
+    if adapter.remediates_itself:
+        remediating = [machine.name for machine in rows.machines if _is_handed_over(machine, row)]
     return replace(
-        _pool(row, Scope.CONTROL_PLANE, paused, (), (*rows.unknown, *assessment.unknown)),
+        _pool(row, Scope.CONTROL_PLANE),
+        unknown=(*rows.unknown, *assessment.unknown),
         version=row.state.version,
         held_up=row.state.held_up,
         etcd_healthy=row.state.etcd_healthy,
         rotates_before=row.state.rotates_before,
         provider=adapter.provider,
-        remediating=tuple(m.name for m in rows.machines if adapter.remediates_itself and _is_handed_over(m, row)),
+        remediating=tuple(remediating),
         from_topology=rows.cluster.topology is not None,
         pending=topology.pending_for_control_plane(rows.cluster.topology, row.state.version),
         removal_order=assessment.removal_order,
@@ -152,38 +176,62 @@ def _control_plane(row: PoolRow, rows: Rows, assessment: Assessment) -> Pool:
 
 def _is_handed_over(row: MachineRow, control_plane: PoolRow) -> bool:
     """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
-    found = row.member.conditions if row.member and _is_of(row, control_plane) else {}
-    return all(found.get(kind, MISSING).status is Ready.FALSE for kind in ("HealthCheckSucceeded", "OwnerRemediated"))
+    if not row.member or not _is_member_of(row, control_plane):
+        return False
+    health_check = row.member.conditions.get("HealthCheckSucceeded", MISSING)
+    remediation = row.member.conditions.get("OwnerRemediated", MISSING)
+    return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
 
 
-def _deployment(row: PoolRow, owners: _Owners, wanted: Topology | None) -> Pool:
+def _deployment(row: PoolRow, owners: _Owners, cluster_topology: Topology | None) -> Pool:
     sets = owners.sets_of[row.uid]
-    paused = tuple(f"{one.kind} {one.name}" for one in (row, *sets) if one.paused)
-    pool = _pool(row, Scope.WORKERS, paused, machine_sets.unfinished(row, sets, owners.why), ())
-    oldest_first = sorted(sets, key=lambda one: (one.created_at, one.name))
-    moving = {name for one in sets if not owners.why[one.uid] for name in one.move_sources}
-    pending = topology.pending_for_workers(wanted, row.topology_name, row.template.version)
-    upgraded = replace(row.template, version=wanted.version) if wanted and pending else None
+    pending = topology.pending_for_workers(cluster_topology, row.topology_name, row.template.version)
+    pending_template = ""
+    if cluster_topology and pending:
+        upgraded = replace(row.template, version=cluster_topology.version)
+        pending_template = template_fingerprint(upgraded, row.rollout_after)
     return replace(
-        pool,
-        sets=tuple(_machine_set(one, row, owners, moves=one.name in moving) for one in oldest_first),
-        from_topology=wanted is not None and bool(row.topology_name),
+        _pool(row, Scope.WORKERS),
+        paused=_paused_objects(row, *sets),
+        unfinished=machine_sets.unfinished(row, sets, owners.outdated),
+        sets=tuple(_sets_oldest_first(row, owners)),
+        from_topology=cluster_topology is not None and bool(row.topology_name),
         pending=pending,
-        pending_template=template_fingerprint(upgraded, row.rollout_after) if upgraded else "",
+        pending_template=pending_template,
         joins_with_kubeadm=row.template.bootstrap.kind == KUBEADM.bootstrap_template.name,
         template=template_fingerprint(row.template, row.rollout_after),
-        blocked=next((s.blocked for s in sets if s.blocked and s.replicas > s.status_replicas), row.blocked),
+        blocked=_why_blocked(row, sets),
     )
 
 
-def _machine_set(row: PoolRow, deployment: PoolRow, owners: _Owners, *, moves: bool) -> MachineSet:
-    outdated, values = bool(owners.why[row.uid]), earlier_values(row.template, deployment.template)
-    return MachineSet(row.name, row.uid, row.generation, row.replicas, outdated, moves, row.ready, values)
+def _sets_oldest_first(deployment: PoolRow, owners: _Owners) -> Iterator[MachineSet]:
+    sets = owners.sets_of[deployment.uid]
+    move_sources: set[str] = set()
+    for row in sets:
+        if not owners.outdated[row.uid]:  # the sources of an outdated set are stale
+            move_sources.update(row.move_sources)
+
+    for row in sorted(sets, key=lambda row: (row.created_at, row.name)):
+        outdated = bool(owners.outdated[row.uid])
+        moves = row.name in move_sources
+        values = earlier_values(row.template, deployment.template)
+        yield MachineSet(row.name, row.uid, row.generation, row.replicas, outdated, moves, row.ready, values)
 
 
-def _pool(
-    row: PoolRow, scope: Role, paused: tuple[str, ...], unfinished: tuple[str, ...], unknown: tuple[str, ...]
-) -> Pool:
+def _why_blocked(deployment: PoolRow, sets: list[PoolRow]) -> str:
+    """Return why the pool cannot create a Machine, preferring the reason of a MachineSet that lacks one."""
+    for machine_set in sets:
+        if machine_set.blocked and machine_set.replicas > machine_set.status_replicas:
+            return machine_set.blocked
+    return deployment.blocked
+
+
+def _paused_objects(*rows: PoolRow) -> tuple[str, ...]:
+    return tuple(f"{row.kind} {row.name}" for row in rows if row.paused)
+
+
+def _pool(row: PoolRow, scope: Role) -> Pool:
+    """Return a Pool with the fields that are read alike for a control plane and a MachineDeployment."""
     return Pool(
         kind=row.kind,
         name=row.name,
@@ -193,10 +241,10 @@ def _pool(
         changed_at=row.changed_at,
         replicas=row.replicas,
         strategy=row.strategy,
-        paused=paused,
+        paused=_paused_objects(row),
         deleting=row.deleting,
-        unfinished=unfinished,
-        unknown=unknown,
+        unfinished=(),
+        unknown=(),
         min_ready=row.min_ready,
         gated=row.gates or row.min_ready > timedelta(0),
         version=row.template.version,
@@ -208,47 +256,48 @@ def _pool(
 
 # machines
 
-_FACTS = tuple(each.name for each in fields(MachineFacts))
+_FACTS = tuple(fact.name for fact in fields(MachineFacts))
 
 
 def _machine(row: MachineRow, rows: Rows, owners: _Owners, before_1_9: bool) -> Machine:
-    pool, foreign, outdated = _belongs(row, rows, owners)
-    sight = row.sight or (row.stand_in if before_1_9 else None)
-    seen = sight or UNSEEN
+    membership = _membership(row, rows, owners)
+    reported_health = row.health
+    if reported_health is None and before_1_9:
+        reported_health = row.legacy_health
+    health = reported_health or UNKNOWN_HEALTH
+
     facts = {name: getattr(row, name) for name in _FACTS}
-    facts["kubelet_silent"] = row.kubelet_silent and not seen.stale
+    facts["kubelet_silent"] = row.kubelet_silent and not health.stale
     return Machine(
         **facts,
         scope=Scope.CONTROL_PLANE if row.control_plane else Scope.WORKERS,
-        pool=pool,
-        foreign=foreign,
-        ready=seen.ready.status,
-        ready_reason=seen.ready.reason,
-        ready_since=seen.ready.since,
-        stale=seen.stale,
-        unread=sight is None and row.only_old_conditions and bool(row.node),
-        connection_down=seen.connection_down,
-        available=seen.available,
-        outdated=outdated,
+        pool=membership.pool,
+        foreign=membership.why_orphaned,
+        ready=health.ready.status,
+        ready_reason=health.ready.reason,
+        ready_since=health.ready.since,
+        stale=health.stale,
+        unread=reported_health is None and row.only_old_conditions and bool(row.node),
+        connection_down=health.connection_down,
+        available=health.available,
+        outdated=membership.why_outdated,
         machine_set=row.owner.uid if row.owner.uid in owners.sets else "",
     )
 
 
-def _belongs(row: MachineRow, rows: Rows, owners: _Owners) -> tuple[str, str, tuple[str, ...]]:
-    """Return (pool name, reason for being orphaned, reasons for being outdated) for a Machine.
-
-    If the Machine is in a pool, the second value is empty. If it is orphaned, which means that it is in no pool, the
-    other two are empty.
-    """
+def _membership(row: MachineRow, rows: Rows, owners: _Owners) -> _Membership:
     if row.cluster != rows.cluster.name:
-        return "", f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName", ()
-    if rows.control_plane and _is_of(row, rows.control_plane):
-        return rows.control_plane.name, "", owners.assessment.outdated[row.name]
-    if not row.control_plane and _owned_by(row, "MachineSet", owners.sets):
+        return _Membership(why_orphaned=f"belongs to Cluster {row.cluster or '(none)'} by spec.clusterName")
+    if rows.control_plane and _is_member_of(row, rows.control_plane):
+        return _Membership(rows.control_plane.name, owners.assessment.outdated[row.name])
+    if not row.control_plane and _is_owned_by(row, "MachineSet", owners.sets):
         machine_set = owners.sets[row.owner.uid]
-        return owners.deployments[machine_set.owner.uid].name, "", owners.why[machine_set.uid]
-    return "", f"is owned by an unknown {row.owner.kind}" if row.owner.kind else "has no owner", ()
+        deployment = owners.deployments[machine_set.owner.uid]
+        return _Membership(deployment.name, owners.outdated[machine_set.uid])
+    if row.owner.kind:
+        return _Membership(why_orphaned=f"is owned by an unknown {row.owner.kind}")
+    return _Membership(why_orphaned="has no owner")
 
 
-def _is_of(row: MachineRow, control_plane: PoolRow) -> bool:
+def _is_member_of(row: MachineRow, control_plane: PoolRow) -> bool:
     return row.control_plane and row.owner == (control_plane.kind, control_plane.uid)

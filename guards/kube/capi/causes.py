@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from guards.kube.capi.conditions import NEW, OLD, Condition, condition
+from guards.kube.capi.conditions import MISSING, NEW, OLD, Condition, condition
 from guards.kube.fields import items
 from guards.kube.ports import Object
 from guards.shared.text import printable
@@ -58,27 +58,30 @@ def _is_field_path(word: str) -> bool:
 
 def one_line(message: str, limit: int = LONGEST_CAUSE) -> str:
     """Flatten a condition's message, which may be a nested bullet list, into one line of at most `limit` characters."""
-    entries = filter(None, (" ".join(entry.split()) for entry in _BULLET.split(message[: 8 * limit])))
-    return printable("; ".join(entries).replace(":; ", ": "), limit)
+    entries = [" ".join(entry.split()) for entry in _BULLET.split(message[: 8 * limit])]
+    line = "; ".join(entry for entry in entries if entry)
+    return printable(line.replace(":; ", ": "), limit)
 
 
-def described(kind: str, found: Condition, limit: int = LONGEST_CAUSE) -> str:
+def described(kind: str, reported: Condition, limit: int = LONGEST_CAUSE) -> str:
     """Return `reason: message` of a Machine's condition."""
     if kind in _BOOTSTRAP:
-        message = redacted(found.message)
+        message = redacted(reported.message)
+    elif kind in ("Ready", "Available"):
+        message = "\n* ".join(_summary_lines(reported.message))
     else:
-        message = "\n* ".join(_summary_lines(found.message)) if kind in ("Ready", "Available") else found.message
-    return one_line(f"{found.reason}: {message}".strip(": "), limit)
+        message = reported.message
+    return one_line(f"{reported.reason}: {message}".strip(": "), limit)
 
 
 def awaits_bootstrap_data(item: Object, version: str) -> bool:
     """Return whether the bootstrap provider has yet to generate the Machine's configuration."""
-    return _own(item, version, *_BOOTSTRAP).status is Ready.FALSE
+    return _first_condition(item, version, *_BOOTSTRAP).status is Ready.FALSE
 
 
 def bootstrap_cause(item: Object, version: str) -> str:
     """Return why the Machine has no bootstrap data; empty if the provider gives no cause."""
-    reason, message = _detail(item, version, *_BOOTSTRAP)
+    reason, message = _provider_reason_and_message(item, version, *_BOOTSTRAP)
     return one_line(f"{reason}: {redacted(message)}".strip(": "))
 
 
@@ -87,18 +90,19 @@ def infrastructure_broke(item: Object, version: str) -> bool:
 
     The `infrastructureProvisioned` flag cannot show a later failure, because Cluster API never resets it.
     """
-    return _own(item, version, "InfrastructureReady").status is Ready.FALSE
+    return _first_condition(item, version, "InfrastructureReady").status is Ready.FALSE
 
 
 def infrastructure_cause(item: Object, version: str) -> str:
     """Return why the Machine's infrastructure is not ready; empty if the provider gives no cause."""
-    return one_line(": ".join(filter(None, _detail(item, version, "InfrastructureReady"))))
+    parts = _provider_reason_and_message(item, version, "InfrastructureReady")
+    return one_line(": ".join(part for part in parts if part))
 
 
 def missing_node_cause(item: Object, version: str, limit: int) -> str:
     """Return Cluster API's message about the Node that it is waiting for."""
-    own = condition(item, NEW[version], "NodeHealthy").message
-    return one_line(own or _summary(condition(item, NEW[version], "Ready").message).get("NodeHealthy", ""), limit)
+    node = condition(item, NEW[version], "NodeHealthy")
+    return one_line(node.message or _summary_entry(item, version, "NodeHealthy"), limit)
 
 
 def not_ready_cause(item: Object, version: str, limit: int = LONGEST_CAUSE) -> str:
@@ -106,9 +110,9 @@ def not_ready_cause(item: Object, version: str, limit: int = LONGEST_CAUSE) -> s
     ready = condition(item, NEW[version], "Ready")
     if ready.status is Ready.TRUE:
         return ""
-    node = _own(item, version, "NodeHealthy")
+    node = _first_condition(item, version, "NodeHealthy")
     lines = list(_summary_lines(ready.message))
-    if node.status is not Ready.TRUE and "NodeHealthy" not in _summary(ready.message):
+    if node.status is not Ready.TRUE and "NodeHealthy" not in _parse_summary(ready.message):
         lines.insert(0, node.message.removeprefix("* "))
     return one_line("\n* ".join(lines), limit)
 
@@ -125,7 +129,8 @@ def scaling_cause(item: Object, version: str) -> str:
 
 def control_plane_cause(item: Object) -> str:
     """Return why a TalosControlPlane cannot create or remove a Machine."""
-    created, resized = (condition(item, ("status", "conditions"), kind) for kind in ("MachinesCreated", "Resized"))
+    created = condition(item, ("status", "conditions"), "MachinesCreated")
+    resized = condition(item, ("status", "conditions"), "Resized")
     cause = _without_scaling_summary(resized.message) if resized.status is Ready.FALSE else ""
     return _creation_failure(created) or cause
 
@@ -142,40 +147,52 @@ def _without_scaling_summary(message: str) -> str:
     return one_line(_SCALING.sub("", message, count=1))
 
 
-def _own(item: Object, version: str, *kinds: str) -> Condition:
+def _first_condition(item: Object, version: str, *kinds: str) -> Condition:
     """Look up the condition types in `kinds` in order, and return the first condition that the Machine has.
 
     The v1beta2 conditions are searched. If the Machine has none, its v1beta1 conditions are searched instead.
     """
     where = NEW[version] if items(item, *NEW[version]) else OLD[version]
-    return next((found for kind in kinds if (found := condition(item, where, kind)).found), Condition())
+    for kind in kinds:
+        candidate = condition(item, where, kind)
+        if candidate.found:
+            return candidate
+    return MISSING
 
 
-def _detail(item: Object, version: str, *kinds: str) -> tuple[str, str]:
+def _provider_reason_and_message(item: Object, version: str, *kinds: str) -> tuple[str, str]:
     """Return the reason and message of a Machine condition that Cluster API copies from a provider's object.
 
     Generic texts that give no cause, such as `NoReasonReported`, are replaced by "".
     """
-    found = _own(item, version, *kinds)
-    if found.status is Ready.TRUE:
+    mirrored = _first_condition(item, version, *kinds)
+    if mirrored.status is Ready.TRUE:
         return "", ""
-    message = found.message or _summary(condition(item, NEW[version], "Ready").message).get(kinds[0], "")
-    reason = "" if found.reason in _UNINFORMATIVE_REASONS else found.reason
-    return reason, "" if _FLAG_IS_FALSE.fullmatch(message) else message
+    message = mirrored.message or _summary_entry(item, version, kinds[0])
+    if _FLAG_IS_FALSE.fullmatch(message):
+        message = ""
+    reason = "" if mirrored.reason in _UNINFORMATIVE_REASONS else mirrored.reason
+    return reason, message
 
 
-def _summary(message: str) -> dict[str, str]:
-    """Parse the message of a Ready condition, which has lines such as `* NodeHealthy: ...`, into a dict by condition
-    type.
+def _summary_entry(item: Object, version: str, kind: str) -> str:
+    """Return what the message of the Machine's Ready condition says about the condition of type `kind`."""
+    ready = condition(item, NEW[version], "Ready")
+    return _parse_summary(ready.message).get(kind, "")
 
-    Any text before the first such line is stored under the key "".
+
+def _parse_summary(message: str) -> dict[str, str]:
+    """Split the message of a Ready condition by condition type.
+
+    It has lines such as `* NodeHealthy: ...`. Any text before the first of them is stored under the key "".
     """
-    parts = ["", *_SUMMARY_ENTRY.split(message)]
-    return {kind: detail.strip().removeprefix("* ") for kind, detail in zip(parts[::2], parts[1::2], strict=True)}
+    parts = ["", *_SUMMARY_ENTRY.split(message)]  # types alternate with their details
+    entries = zip(parts[::2], parts[1::2], strict=True)
+    return {kind: detail.strip().removeprefix("* ") for kind, detail in entries}
 
 
 def _summary_lines(message: str) -> Iterator[str]:
-    for kind, detail in _summary(message).items():
+    for kind, detail in _parse_summary(message).items():
         if kind in _BOOTSTRAP:
             yield f"{kind}: {redacted(detail)}"
             return  # what follows may be more lines of the quoted configuration

@@ -37,13 +37,14 @@ The Ready condition in that list reflects neither the Node's health nor a deleti
 
 def condition(item: Object, where: tuple[str, ...], kind: str) -> Condition:
     """Return the condition of this type: the worst one if there are duplicates, or MISSING if there is none."""
-    found = [_read(entry) for entry in items(item, *where) if entry.get("type") == kind]
-    return max(found, key=lambda one: _BADNESS[one.status], default=MISSING)
+    candidates = [_read(entry) for entry in items(item, *where) if entry.get("type") == kind]
+    return max(candidates, key=lambda candidate: _BADNESS[candidate.status], default=MISSING)
 
 
 def by_type(item: Object, where: tuple[str, ...]) -> dict[str, Condition]:
     """Return all conditions in the list at `where`, by type."""
-    return {kind: condition(item, where, kind) for kind in (text(entry, "type") for entry in items(item, *where))}
+    kinds = (text(entry, "type") for entry in items(item, *where))
+    return {kind: condition(item, where, kind) for kind in kinds}
 
 
 def _read(entry: Object) -> Condition:

@@ -17,5 +17,7 @@ def drain_timeout(item: Object, version: str, spec: tuple[str, ...] = PER_MACHIN
     if version == "v1beta2":
         return seconds(item, *spec, "deletion", "nodeDrainTimeoutSeconds") or None
     path = (*spec, "nodeDrainTimeout")
-    written = text(item, *path)
-    return (go_duration(item, written, path) if written else None) or None
+    duration = text(item, *path)
+    if not duration:
+        return None
+    return go_duration(item, duration, path) or None

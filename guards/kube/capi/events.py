@@ -4,6 +4,7 @@ A failure to create one is ignored, because the Lease and the Workflow are the a
 """
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from guards.core.lease_state import RemediationRecord
 from guards.core.model import Snapshot
@@ -24,8 +25,16 @@ NOTE_LIMIT = 1_024
 REPORTER = "capi-rollout"
 
 
+class _Subject(NamedTuple):
+    """The object that an Event is about."""
+
+    kind: Kind
+    name: str
+    uid: str
+
+
 @dataclass(frozen=True, slots=True)
-class _News:
+class _Content:
     key: str
     """A stable identifier of what the Kubernetes Event reports.
 
@@ -41,71 +50,76 @@ def announce(
     cluster: ManagementCluster, clock: Clock, parameters: Parameters, snapshot: Snapshot, act: RemediationRecord
 ) -> None:
     """Record a remediation action as an Event on both the Machine and the Cluster."""
-    about = ((MACHINE, act.machine, act.uid), (CLUSTER, snapshot.cluster.name, snapshot.cluster.uid))
-    for kind, name, uid in about:
-        key = f"{act.action}-{act.uid[:8]}-{kind.name.lower()}"
-        verb = act.action.capitalize()
-        _tell(
-            cluster, clock, parameters, (kind, name, uid), _News(key, verb, f"Remediation{verb}", f"{act}: {act.why}")
-        )
+    subjects = (
+        _Subject(MACHINE, act.machine, act.uid),
+        _Subject(CLUSTER, snapshot.cluster.name, snapshot.cluster.uid),
+    )
+    verb = act.action.capitalize()
+    for subject in subjects:
+        key = f"{act.action}-{act.uid[:8]}-{subject.kind.name.lower()}"
+        content = _Content(key, verb, f"Remediation{verb}", f"{act}: {act.why}")
+        _create_event(cluster, clock, parameters, subject, content)
 
 
 def announce_wait(cluster: ManagementCluster, clock: Clock, poll: Poll, message: Message) -> None:
     """Record an Event on the Cluster with the reason why the run is waiting. Do nothing outside a Workflow."""
-    about = (CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
-    if poll.parameters.workflow_uid:
-        fits = len(message.text.encode()) <= NOTE_LIMIT
-        note = message.text if fits else sentences.advised(message.cause, message.remedies, NOTE_LIMIT)
-        _tell(cluster, clock, poll.parameters, about, _News(f"wait-{message.id}", "Watch", "RolloutWaits", note))
+    if not poll.parameters.workflow_uid:
+        return
+    note = message.text
+    if len(note.encode()) > NOTE_LIMIT:
+        note = sentences.advised(message.cause, message.remedies, NOTE_LIMIT)
+    subject = _Subject(CLUSTER, poll.snapshot.cluster.name, poll.snapshot.cluster.uid)
+    content = _Content(f"wait-{message.id}", "Watch", "RolloutWaits", note)
+    _create_event(cluster, clock, poll.parameters, subject, content)
 
 
 def announce_end(cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result) -> None:
     """Record the run's result as an Event on the Cluster, with the same message as the log."""
-    good = result.exit is Exit.DONE
-    reason = "RolloutDone" if good else "RolloutEnded"
-    mark = "" if good else f"exit {int(result.exit)}: "
-    note = mark + result.text_within(NOTE_LIMIT - len(mark))
+    succeeded = result.exit is Exit.DONE
+    reason = "RolloutDone" if succeeded else "RolloutEnded"
+    prefix = "" if succeeded else f"exit {int(result.exit)}: "
+    note = prefix + result.text_within(NOTE_LIMIT - len(prefix))
     try:
-        uid = required(cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name), "metadata", "uid")
+        item = cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
+        uid = required(item, "metadata", "uid")
     except KubeError:
         return
-    news = _News(f"end-{parameters.workflow_uid}", "Watch", reason, note, warning=not good)
-    _tell(cluster, clock, parameters, (CLUSTER, parameters.cluster_name, uid), news)
+    content = _Content(f"end-{parameters.workflow_uid}", "Watch", reason, note, warning=not succeeded)
+    _create_event(cluster, clock, parameters, _Subject(CLUSTER, parameters.cluster_name, uid), content)
 
 
-def _tell(
-    cluster: ManagementCluster, clock: Clock, parameters: Parameters, about: tuple[Kind, str, str], news: _News
+def _create_event(
+    cluster: ManagementCluster, clock: Clock, parameters: Parameters, subject: _Subject, content: _Content
 ) -> None:
-    kind, name, uid = about
     namespace = parameters.cluster_namespace
     try:
-        regarding = _reference(kind, cluster.served_version(kind), namespace, name, uid)
-        cluster.create(EVENT, namespace, _event(clock, parameters, regarding, news))
+        regarding = _reference(subject, cluster.served_version(subject.kind), namespace)
+        cluster.create(EVENT, namespace, _event(clock, parameters, regarding, content))
     except KubeError:
         return
 
 
-def _reference(kind: Kind, version: str, namespace: str, name: str, uid: str) -> Object:
+def _reference(subject: _Subject, version: str, namespace: str) -> Object:
     return {
-        "apiVersion": f"{kind.group}/{version}",
-        "kind": kind.name,
+        "apiVersion": f"{subject.kind.group}/{version}",
+        "kind": subject.kind.name,
         "namespace": namespace,
-        "name": name,
-        "uid": uid,
+        "name": subject.name,
+        "uid": subject.uid,
     }
 
 
-def _event(clock: Clock, parameters: Parameters, regarding: Object, news: _News) -> Object:
+def _event(clock: Clock, parameters: Parameters, regarding: Object, content: _Content) -> Object:
     return {
         "apiVersion": f"{EVENTS}/{EVENT.versions[0]}",
         "kind": EVENT.name,
-        "metadata": {"name": f"capi-rollout-{news.key}", "namespace": parameters.cluster_namespace},
+        "metadata": {"name": f"capi-rollout-{content.key}", "namespace": parameters.cluster_namespace},
         "eventTime": clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
         "reportingController": REPORTER,
         "reportingInstance": f"{parameters.workflow_namespace}/{parameters.workflow_name}"[:128],
-        "action": news.action,
-        "reason": news.reason,
-        "type": "Warning" if news.warning else "Normal",
+        "action": content.action,
+        "reason": content.reason,
+        "type": "Warning" if content.warning else "Normal",
         "regarding": regarding,
-        "note": cut(printable(news.note, NOTE_LIMIT), NOTE_LIMIT),
+        "note": cut(printable(content.note, NOTE_LIMIT), NOTE_LIMIT),
     }

@@ -28,7 +28,7 @@ def health_check_row(item: Object, version: str) -> HealthCheckRow:
     return HealthCheckRow(
         name=required(item, "metadata", "name"),
         cluster=text(item, "spec", "clusterName"),
-        startup_timeout=_startup(item, version),
+        startup_timeout=_startup_timeout(item, version),
         selector=selector(item, "spec", "selector"),
         unhealthy_timeout=min(_unhealthy_timeouts(item, version), default=None),
     )
@@ -37,35 +37,38 @@ def health_check_row(item: Object, version: str) -> HealthCheckRow:
 def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
     """Yield the timeout of each unhealthy Node or Machine condition that a reboot would trigger."""
     checks = ("spec", "checks") if version == "v1beta2" else ("spec",)
-    of_node = "unhealthyNodeConditions" if version == "v1beta2" else "unhealthyConditions"
-    for row in (*items(item, *checks, of_node), *items(item, *checks, "unhealthyMachineConditions")):
-        if text(row, "type") in _LOST_IN_A_REBOOT and text(row, "status") != "True":
-            written = text(row, "timeout")
-            given = go_duration(item, written, (*checks, "timeout")) if written else seconds(row, "timeoutSeconds")
-            yield given or timedelta(0)
+    node_field = "unhealthyNodeConditions" if version == "v1beta2" else "unhealthyConditions"
+    conditions = items(item, *checks, node_field) + items(item, *checks, "unhealthyMachineConditions")
+    for row in conditions:
+        if text(row, "type") not in _LOST_IN_A_REBOOT or text(row, "status") == "True":
+            continue
+        if duration := text(row, "timeout"):
+            yield go_duration(item, duration, (*checks, "timeout"))
+        else:
+            yield seconds(row, "timeoutSeconds") or timedelta(0)
     for row in items(item, *checks, "unhealthyExpressions"):  # CEL is not evaluated, so it may hold at once
         if any(name in str(row) for name in _LOST_IN_A_REBOOT):
             yield timedelta(0)
 
 
-def _startup(item: Object, version: str) -> timedelta | None:
+def _startup_timeout(item: Object, version: str) -> timedelta | None:
     """Return a MachineHealthCheck's node startup timeout, or None if it is disabled with 0."""
     if version == "v1beta2":
-        given = seconds(item, "spec", "checks", "nodeStartupTimeoutSeconds")
-        period = DEFAULT_STARTUP if given is None else given
+        configured = seconds(item, "spec", "checks", "nodeStartupTimeoutSeconds")
+        period = DEFAULT_STARTUP if configured is None else configured
     else:
-        written = text(item, "spec", "nodeStartupTimeout")
-        period = go_duration(item, written, ("spec", "nodeStartupTimeout")) if written else DEFAULT_STARTUP
+        duration = text(item, "spec", "nodeStartupTimeout")
+        period = go_duration(item, duration, ("spec", "nodeStartupTimeout")) if duration else DEFAULT_STARTUP
     return period or None
 
 
-def go_duration(item: Object, written: str, path: tuple[str, ...]) -> timedelta:
+def go_duration(item: Object, duration: str, path: tuple[str, ...]) -> timedelta:
     """Parse a v1beta1 duration string that was read at `path`. Raise Malformed if it is invalid."""
     try:
-        return timedelta(seconds=min(go_seconds(written), MAX_SECONDS))
+        return timedelta(seconds=min(go_seconds(duration), MAX_SECONDS))
     except ValueError:
-        seen = f"{path[-1]} is {written[:40]!r}, expected a duration like 10m0s"
-        raise malformed(item, seen, path) from None
+        problem = f"{path[-1]} is {duration[:40]!r}, expected a duration like 10m0s"
+        raise malformed(item, problem, path) from None
 
 
 def selects(check: HealthCheckRow, labels: Mapping[str, str]) -> bool:
@@ -83,14 +86,10 @@ def health_checks(
 
     `machines` holds (name, labels) pairs.
     """
-    known = list(machines)
-    return tuple(
-        HealthCheck(
-            row.name,
-            row.startup_timeout,
-            tuple(name for name, labels in known if selects(row, labels)),
-            row.unhealthy_timeout,
-        )
-        for row in sorted(rows, key=lambda row: row.name)
-        if row.cluster == cluster
-    )
+    candidates = list(machines)
+    checks = []
+    for row in sorted(rows, key=lambda row: row.name):
+        if row.cluster == cluster:
+            selected = tuple(name for name, labels in candidates if selects(row, labels))
+            checks.append(HealthCheck(row.name, row.startup_timeout, selected, row.unhealthy_timeout))
+    return tuple(checks)

@@ -3,7 +3,7 @@
 A kind that cannot be read makes the result unknown. It is never an error, and never counts as up to date.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from guards.kube.access import READ, Kind, infrastructure_kind, no_infrastructure
@@ -16,7 +16,7 @@ Origins = dict[Reference, Reference | None]
 """The template that each infrastructure machine was cloned from, or None if the machine does not record it."""
 
 
-class _CannotTell(Exception):
+class _Unreadable(Exception):
     """Raised if the objects of an infrastructure machine kind, such as MetalMachine, cannot be read.
 
     The message gives the reason.
@@ -35,56 +35,59 @@ class Infrastructure:
     _denied: dict[Kind, str] = field(default_factory=dict)
 
     def ask_again(self) -> None:
-        """Clear the cache of infrastructure kinds that RBAC did not allow reading, because the Role may have been
-        extended since.
-        """
+        """Forget which kinds RBAC did not allow reading, because the Role may have been extended since."""
         self._denied.clear()
 
-    def origins(self, named: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
+    def origins(self, references: Iterable[Reference]) -> tuple[Origins, tuple[str, ...]]:
         """Return the template that each infrastructure machine was cloned from, and the reasons for any failed lookups.
 
-        `named` holds references to the infrastructure machines. Pass a reference without a name to test only whether
-        its kind can be read.
+        Pass a reference without a name to test only whether its kind can be read.
         """
-        found: Origins = {}
-        reasons = []
-        for sample, needed in _by_kind(named).values():
-            try:
-                found |= self._of_kind(sample, needed)
-            except _CannotTell as reason:
-                reasons.append(str(reason))
-        return found, tuple(reasons)
+        by_kind: dict[tuple[str, str], list[Reference]] = {}
+        for reference in references:
+            by_kind.setdefault((reference.group, reference.kind), []).append(reference)
 
-    def _of_kind(self, sample: Reference, needed: dict[str, Reference]) -> Origins:
-        kind = self._served(sample)
+        origins: Origins = {}
+        reasons = []
+        for machines in by_kind.values():
+            try:
+                origins |= self._origins_of_one_kind(machines)
+            except _Unreadable as reason:
+                reasons.append(str(reason))
+        return origins, tuple(reasons)
+
+    def _origins_of_one_kind(self, machines: list[Reference]) -> Origins:
+        needed = {machine.name: machine for machine in machines if machine.name}
+        sample = machines[0]
+        kind = self._discover(sample)
         self._check_permissions(kind)
         try:
-            return self._listed(kind, needed)
+            return self._list(kind, needed)
         except NotServed:
-            kind = self._served(sample)  # that version was removed, so discover the next one
+            kind = self._discover(sample)  # that version was removed, so discover the next one
         try:
-            return self._listed(kind, needed)
+            return self._list(kind, needed)
         except NotServed as error:
-            raise _CannotTell(_not_served(kind, error)) from error
+            raise _Unreadable(_not_served(kind, error)) from error
 
-    def _listed(self, kind: Kind, needed: dict[str, Reference]) -> Origins:
+    def _list(self, kind: Kind, needed: dict[str, Reference]) -> Origins:
         try:
             return self.listings.named(kind, infrastructure_row, needed)
         except Forbidden as error:
             self._granted.discard(kind)
-            raise _CannotTell(_not_granted(kind, str(error))) from error
+            raise _Unreadable(_not_granted(kind, str(error))) from error
 
-    def _served(self, sample: Reference) -> Kind:
+    def _discover(self, sample: Reference) -> Kind:
         if reason := no_infrastructure(sample.group, sample.kind):
-            raise _CannotTell(f"infrastructure {sample.kind_and_group} of {sample.name} is not read: {reason}")
+            raise _Unreadable(f"infrastructure {sample.kind_and_group} of {sample.name} is not read: {reason}")
         try:
             return self.listings.cluster.discovered(sample.group, sample.kind)
         except NotServed as error:
             kind = infrastructure_kind(sample.kind, sample.group, sample.version or "…")
-            raise _CannotTell(_not_served(kind, error)) from error
+            raise _Unreadable(_not_served(kind, error)) from error
 
     def _check_permissions(self, kind: Kind) -> None:
-        """Raise _CannotTell unless RBAC allows reading this kind.
+        """Raise _Unreadable unless RBAC allows reading this kind.
 
         A positive answer is cached until a read is denied. A denial is cached until the next periodic relist of all
         kinds.
@@ -92,40 +95,26 @@ class Infrastructure:
         if kind in self._granted:
             return
         if kind not in self._denied:
-            cluster, namespace = self.listings.cluster, self.listings.namespace
+            cluster = self.listings.cluster
+            namespace = self.listings.namespace
             missing = [verb for verb in READ if not cluster.allowed(verb, kind.group, kind.plural, namespace)]
             if not missing:
                 self._granted.add(kind)
                 return
             self._denied[kind] = _not_granted(kind, f"not permitted: {', '.join(missing)} in {namespace}")
-        raise _CannotTell(self._denied[kind])
-
-
-def _by_kind(named: Iterable[Reference]) -> Mapping[tuple[str, str], tuple[Reference, dict[str, Reference]]]:
-    """Group the references by (group, kind).
-
-    Each value is a pair: the first reference of that kind, and a mapping from name to reference for those that have a
-    name.
-    """
-    found: dict[tuple[str, str], tuple[Reference, dict[str, Reference]]] = {}
-    for one in named:
-        _, needed = found.setdefault((one.group, one.kind), (one, {}))
-        if one.name:
-            needed[one.name] = one
-    return found
+        raise _Unreadable(self._denied[kind])
 
 
 def _not_served(kind: Kind, error: NotServed) -> str:
-    return (
-        f"{kind.resource} cannot be read ({error}): next: install the infrastructure provider of {kind}; {_line(kind)}"
-    )
+    advice = f"install the infrastructure provider of {kind}; {_config_advice(kind)}"
+    return f"{kind.resource} cannot be read ({error}): next: {advice}"
 
 
 def _not_granted(kind: Kind, why: str) -> str:
-    return f"{kind.resource} cannot be read ({why}): next: {_line(kind)}"
+    return f"{kind.resource} cannot be read ({why}): next: {_config_advice(kind)}"
 
 
-def _line(kind: Kind) -> str:
+def _config_advice(kind: Kind) -> str:
     """Return the instruction for adding this infrastructure kind to the config file."""
     entry = f"{{group: {kind.group}, version: {kind.versions[0]}, machines: {kind}, templates: {kind}Template}}"
     return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then capi-rollout export, and sync"

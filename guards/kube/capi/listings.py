@@ -5,7 +5,7 @@ When the kind is listed again, only the objects that have changed are parsed.
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from guards.kube.access import Kind
 from guards.kube.attribution import attributed
@@ -19,6 +19,14 @@ Read = Callable[[Object, str], T]
 """The type of a function that parses a Kubernetes object, given the API version at which it was served."""
 
 
+class _Revision(NamedTuple):
+    """One state of one object, as it was served. The same revision always parses to the same row."""
+
+    api_version: str
+    uid: str
+    resource_version: str
+
+
 class Listings:
     """A cache of one namespace's parsed Kubernetes objects, by kind.
 
@@ -26,49 +34,53 @@ class Listings:
     """
 
     def __init__(self, cluster: ManagementCluster, namespace: str, labels: str, pace: Pace) -> None:
-        self.cluster, self.namespace, self._labels, self._pace = cluster, namespace, labels, pace
-        self._seen: dict[Kind, Any] = {}
-        self._read: dict[Kind, dict[tuple[str, str, str], Any]] = {}
+        self.cluster = cluster
+        self.namespace = namespace
+        self._labels = labels
+        self._pace = pace
+        self._cache: dict[Kind, Any] = {}
+        self._rows_by_revision: dict[Kind, dict[_Revision, Any]] = {}
 
     @property
     def kinds(self) -> frozenset[Kind]:
         """Return the kinds that are cached."""
-        return frozenset(self._seen)
+        return frozenset(self._cache)
 
     def forget(self, kinds: Iterable[Kind]) -> None:
         for kind in kinds:
-            self._seen.pop(kind, None)
+            self._cache.pop(kind, None)
 
     def once(self, kind: Kind, read: Callable[[], T]) -> T:
         """Return the cached result for this Kubernetes kind. On a cache miss, call `read` and cache its result."""
-        if kind not in self._seen:
-            self._seen[kind] = read()
-        value: T = self._seen[kind]
+        if kind not in self._cache:
+            self._cache[kind] = read()
+        value: T = self._cache[kind]
         return value
 
     def one(self, kind: Kind, name: str, read: Read[T]) -> T:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
-        return _parsed(read, item, served_at(item, kind))
+        return _parse(read, item, served_at(item, kind))
 
     def all(self, kind: Kind, read: Read[T], labels: str | None = None) -> list[T]:
         """Return the parsed objects of a kind from the cache, listing them first if needed.
 
         If `labels` is None, use the Cluster's label selector.
         """
-        return self.once(kind, lambda: self._fresh(kind, read, self._labels if labels is None else labels))
+        selector = self._labels if labels is None else labels
+        return self.once(kind, lambda: self._list(kind, read, selector))
 
     def complete(self, kind: Kind, read: Read[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
         """Return all parsed objects of a kind. If the cache lacks a required object, fetch the list again, once.
 
         `needed` holds the keys of the required objects, and the function `key` returns an object's key.
         """
-        fresh = kind not in self._seen
-        found = self.all(kind, read)
-        if not fresh and not needed <= {key(row) for row in found}:
+        was_cached = kind in self._cache
+        rows = self.all(kind, read)
+        if was_cached and not needed <= {key(row) for row in rows}:
             self.forget([kind])
-            found = self.all(kind, read)
-        return found
+            rows = self.all(kind, read)
+        return rows
 
     def named(self, kind: Kind, read: Read[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
         """Return the parsed objects of a kind. Any object in `needed` that the list response lacks is fetched by name.
@@ -83,24 +95,28 @@ class Listings:
                 rows.append(self.one(kind, name, read))
         return dict(rows)
 
-    def _fresh(self, kind: Kind, read: Read[T], labels: str) -> list[T]:
+    def _list(self, kind: Kind, read: Read[T], labels: str) -> list[T]:
         """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""
-        before, after = self._read.get(kind, {}), {}
+        previous: dict[_Revision, T] = self._rows_by_revision.get(kind, {})
+        current: dict[_Revision, T] = {}
 
-        def row(item: Object) -> T:
+        def to_row(item: Object) -> T:
             version = served_at(item, kind)
-            key = (version, required(item, "metadata", "uid"), required(item, "metadata", "resourceVersion"))
-            after[key] = before[key] if key in before else _parsed(read, item, version)
-            found: T = after[key]
-            return found
+            uid = required(item, "metadata", "uid")
+            revision = _Revision(version, uid, required(item, "metadata", "resourceVersion"))
+            if revision in previous:
+                current[revision] = previous[revision]
+            else:
+                current[revision] = _parse(read, item, version)
+            return current[revision]
 
         self._pace.count()
-        rows = self.cluster.list(kind, self.namespace, labels, row)
-        self._read[kind] = after
+        rows = self.cluster.list(kind, self.namespace, labels, to_row)
+        self._rows_by_revision[kind] = current
         return rows
 
 
-def _parsed(read: Read[T], item: Object, version: str) -> T:
+def _parse(read: Read[T], item: Object, version: str) -> T:
     try:
         return read(item, version)
     except Malformed as error:

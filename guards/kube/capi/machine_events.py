@@ -1,6 +1,7 @@
 """Read the Kubernetes Events in which a control-plane provider explains why it is delaying a Machine's deletion."""
 
 from collections.abc import Iterable
+from datetime import datetime
 
 from guards.kube.access import EVENT
 from guards.kube.capi.causes import LONGEST_REASON, one_line
@@ -19,22 +20,34 @@ def machine_events(
     The keys are Machine names. No request is sent unless some Machine needs an explanation. Return None if listing them
     is forbidden. Raises KubeError.
     """
-    asked = {(m.uid, reason): m.name for m in machines if m.member and (reason := adapter.explaining_event(m.member))}
-    if not asked:
+    names_by_uid_and_reason = {}
+    for machine in machines:
+        reason = adapter.explaining_event(machine.member) if machine.member else ""
+        if reason:
+            names_by_uid_and_reason[machine.uid, reason] = machine.name
+    if not names_by_uid_and_reason:
         return {}
 
     def read(item: Object) -> tuple[str, MachineEvent] | None:
-        name = asked.get((text(item, "regarding", "uid"), text(item, "reason")))
+        name = names_by_uid_and_reason.get((text(item, "regarding", "uid"), text(item, "reason")))
         if name is None:
             return None
-        times = (("series", "lastObservedTime"), ("deprecatedLastTimestamp",), ("eventTime",))
-        last_seen = next(filter(None, (instant(item, *path) for path in times)), None) or created(item)
-        return name, MachineEvent(last_seen, one_line(text(item, "note"), LONGEST_REASON))
+        return name, MachineEvent(_last_seen(item), one_line(text(item, "note"), LONGEST_REASON))
 
     try:
-        found = cluster.list(EVENT, namespace, "", read)
+        events = cluster.list(EVENT, namespace, "", read)
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return None
-    return dict(sorted(filter(None, found), key=lambda each: each[1].last_seen))
+    oldest_first = sorted(filter(None, events), key=lambda pair: pair[1].last_seen)
+    return dict(oldest_first)  # a Machine's newer Event overwrites its older one
+
+
+def _last_seen(event: Object) -> datetime:
+    return (
+        instant(event, "series", "lastObservedTime")
+        or instant(event, "deprecatedLastTimestamp")
+        or instant(event, "eventTime")
+        or created(event)
+    )

@@ -20,45 +20,41 @@ Reasons = Mapping[str, tuple[str, ...]]
 def reasons(deployment: PoolRow, sets: Iterable[PoolRow], now: datetime) -> Reasons:
     """Return why each MachineSet is outdated. `now` is on the API server's clock, which the controllers share."""
     after = deployment.rollout_after
-    found: dict[str, tuple[str, ...]] = {}
+    outdated: dict[str, tuple[str, ...]] = {}
     current: PoolRow | None = None
-    for one in sorted(sets, key=lambda one: (-one.replicas, one.created_at, one.name)):
-        differences = template_differences(one.template, deployment.template)
+    for row in sorted(sets, key=lambda row: (-row.replicas, row.created_at, row.name)):
+        differences = template_differences(row.template, deployment.template)
         if differences:
-            found[one.uid] = differences
-        elif after is not None and one.created_at < after <= now:
-            found[one.uid] = (f"MachineSet {one.name} is older than rollout.after {after:{_INSTANT}}",)
+            outdated[row.uid] = differences
+        elif after is not None and row.created_at < after <= now:
+            outdated[row.uid] = (f"MachineSet {row.name} is older than rollout.after {after:{_INSTANT}}",)
         elif current is not None:
-            same = f"MachineSet {one.name} has the same template as {current.name}, which Cluster API prefers"
-            found[one.uid] = (same,)
+            duplicate = f"MachineSet {row.name} has the same template as {current.name}, which Cluster API prefers"
+            outdated[row.uid] = (duplicate,)
         else:
-            current = one
-            found[one.uid] = ()
-    return found
+            current = row
+            outdated[row.uid] = ()
+    return outdated
 
 
-def unfinished(deployment: PoolRow, sets: Collection[PoolRow], why: Reasons) -> tuple[str, ...]:
+def unfinished(deployment: PoolRow, sets: Collection[PoolRow], outdated: Reasons) -> tuple[str, ...]:
     """Return the reasons why the MachineDeployment's rollout is unfinished, judging only by its MachineSets.
 
     Either an old MachineSet still has replicas, or there is no MachineSet for the current template yet.
     """
-    old = [one for one in sets if why[one.uid] and _left(one)]
-    found = [f"{_what(one, deployment, why[one.uid])} still has {_left(one)} replicas" for one in old]
-    if all(why[one.uid] for one in sets):
-        found.append(f"there is no MachineSet for the current template yet{_since(deployment, sets)}")
-    return tuple(found)
+    messages = []
+    for row in sets:
+        replicas = max(row.replicas, row.status_replicas)
+        if not outdated[row.uid] or not replicas:
+            continue
+        if row.template != deployment.template:
+            messages.append(f"MachineSet {row.name} of an older template still has {replicas} replicas")
+        else:
+            messages.append(f"{outdated[row.uid][0]}, and still has {replicas} replicas")
 
-
-def _left(one: PoolRow) -> int:
-    return max(one.replicas, one.status_replicas)
-
-
-def _what(one: PoolRow, deployment: PoolRow, why: tuple[str, ...]) -> str:
-    if one.template != deployment.template:
-        return f"MachineSet {one.name} of an older template"
-    return f"{why[0]}, and"
-
-
-def _since(deployment: PoolRow, sets: Collection[PoolRow]) -> str:
-    outrun = any(one.template == deployment.template for one in sets)
-    return f" that is not older than rollout.after {deployment.rollout_after:{_INSTANT}}" if outrun else ""
+    if all(outdated[row.uid] for row in sets):
+        message = "there is no MachineSet for the current template yet"
+        if any(row.template == deployment.template for row in sets):  # only its age can rule such a set out
+            message += f" that is not older than rollout.after {deployment.rollout_after:{_INSTANT}}"
+        messages.append(message)
+    return tuple(messages)

@@ -2,16 +2,26 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import timedelta
 
 from guards.core.evidence import is_ip
 from guards.core.model import MachineFacts, Ready
 from guards.kube.capi import causes
 from guards.kube.capi.causes import LONGEST_REASON as LONGEST_REASON
-from guards.kube.capi.conditions import MISSING, NEW, OLD, Condition, by_type, condition
+from guards.kube.capi.conditions import NEW, OLD, Condition, by_type, condition
 from guards.kube.capi.control_planes.adapter import Member
 from guards.kube.capi.drains import drain_timeout
+from guards.kube.capi.machine_health import (
+    Health,
+    is_failing,
+    is_kubelet_silent,
+    node_ready_condition,
+    read_health,
+    read_legacy_health,
+    was_never_available,
+    was_never_ready,
+)
 from guards.kube.capi.references import Reference, reference
 from guards.kube.capi.teardown import read_teardown
 from guards.kube.capi.updates import old_kubelet, read_update
@@ -28,7 +38,6 @@ from guards.kube.fields import (
     required,
     string_map,
     text,
-    whole,
 )
 from guards.kube.ports import Object
 from guards.parameters import Scope, required_of
@@ -41,11 +50,6 @@ from guards.shared.naming import (
     SKIP_REMEDIATION,
 )
 
-UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
-"""The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
-
-_DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
-
 FIRST_RECONCILE = timedelta(minutes=1)
 """How long Cluster API may take to set a new Machine's initial conditions.
 
@@ -53,8 +57,6 @@ A transition within this time is assumed to be the initial value. A later one ma
 pause.
 """
 
-AT_ONCE = timedelta(seconds=10)
-"""A time in which no Node can become Ready, receive data and fail again."""
 
 LONGEST_DELETION = 600
 """The maximum number of characters kept from a deletion's message. A drain's message lists pods and budgets."""
@@ -62,16 +64,6 @@ LONGEST_DELETION = 600
 _HOST_NAME = re.compile(
     r"(?=.{1,253}\Z)[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?(\.[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?)*"
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Sight:
-    """A Machine's health according to one style of conditions, either v1beta2 or the older one."""
-
-    ready: Condition = MISSING
-    available: Ready = Ready.UNKNOWN
-    stale: bool = False
-    connection_down: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,13 +74,9 @@ class MachineRow(MachineFacts):
     control_plane: bool
     owner: Owner
     """The kind and UID of the Machine's controller. Both are empty if it has none."""
-    sight: Sight | None
-    """The Machine's health, read from its v1beta2-style conditions. None if it has no such conditions.
-
-    The health has three parts: whether the Machine is Ready, whether it is Available, and whether Cluster API has lost
-    its connection to the workload cluster.
-    """
-    stand_in: Sight | None
+    health: Health | None
+    """The Machine's health, read from its v1beta2-style conditions. None if it has no such conditions."""
+    legacy_health: Health | None
     """The Machine's health according to its legacy v1beta1 conditions.
 
     Set only if the Machine was read at v1beta1 and has no v1beta2-style conditions.
@@ -119,7 +107,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
     needed = required_of(required_conditions, Scope.CONTROL_PLANE if control_plane else Scope.WORKERS)
     awaits_bootstrap_data = not node and causes.awaits_bootstrap_data(item, version)
     update = read_update(item, where)
-    node_ready = _node_ready(item, version)
+    node_ready = node_ready_condition(item, version)
     pause = condition(item, where, "Paused")
     transitions = (pause.since, *(condition(item, where, kind).since for kind in needed))
     return MachineRow(
@@ -133,8 +121,8 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         deleting_since=deleting_since,
         deletion=_deletion(condition(item, where, "Deleting")) if deleting_since else "",
         teardown=read_teardown(item, condition(item, where, "Deleting")) if deleting_since else None,
-        sight=_sight(item, where) if has_new_conditions else None,
-        stand_in=_stand_in(item) if version == "v1beta1" and only_old_conditions else None,
+        health=read_health(item, where) if has_new_conditions else None,
+        legacy_health=read_legacy_health(item) if version == "v1beta1" and only_old_conditions else None,
         only_old_conditions=only_old_conditions,
         node=node,
         node_awaited="" if node else causes.missing_node_cause(item, version, LONGEST_REASON),
@@ -148,17 +136,17 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         old_kubelet=old_kubelet(item) if update.changed_at else "",
         update_failed=update.failed,
         update_changed_at=update.changed_at,
-        unmet=tuple(_unmet(item, where, needed)),
+        unmet=tuple(_unmet_conditions(item, where, needed)),
         paused=annotation(item, PAUSED_ANNOTATION) is not None,
         addresses=tuple(_addresses(item)),
         hostnames=_hostnames(item),
-        kubelet_silent=_is_silent(node_ready),
+        kubelet_silent=is_kubelet_silent(node_ready),
         node_ready=node_ready.status,
         node_ready_since=node_ready.since,
         has_host=_has_host(item, version),
         server=_sidero_server(item),
-        never_available=_was_never_available(item, where),
-        node_never_ready=not node or (update.changed_at is None and _was_never_ready(item, node_ready)),
+        never_available=was_never_available(item, where),
+        node_never_ready=not node or (update.changed_at is None and was_never_ready(item, node_ready)),
         was_paused=_was_paused(item, pause),
         shows_pause=pause.status is Ready.TRUE,
         requirements_since=max(filter(None, transitions), default=None),
@@ -167,7 +155,7 @@ def machine_row(item: Object, version: str, required_conditions: tuple[str, ...]
         skips_remediation=annotation(item, SKIP_REMEDIATION) is not None,
         goes_first=annotation(item, DELETE_MACHINE) is not None,
         leaving=annotation(item, ETCD_LEAVING) == "true",
-        failing=_is_failing(item, where),
+        failing=is_failing(item, where),
         labels=string_map(item, "labels"),
         member=_member(item, version) if control_plane else None,
     )
@@ -186,11 +174,7 @@ def _has_host(item: Object, version: str) -> bool:
 
 
 def _hostnames(item: Object) -> tuple[str, ...]:
-    return tuple(name for name in _of_type(item, "Hostname") if _HOST_NAME.fullmatch(name))
-
-
-def _is_failing(item: Object, where: tuple[str, ...]) -> bool:
-    return any(condition(item, where, kind).status is Ready.FALSE for kind in _DELETION_HEALTH)
+    return tuple(name for name in _addresses_of_type(item, "Hostname") if _HOST_NAME.fullmatch(name))
 
 
 def _sidero_server(item: Object) -> str:
@@ -223,49 +207,9 @@ def _cause(item: Object, version: str, *, bootstrap: bool, infrastructure: bool)
     """
     if bootstrap:
         return causes.bootstrap_cause(item, version)
-    return causes.infrastructure_cause(item, version) if infrastructure else causes.not_ready_cause(item, version)
-
-
-def _sight(item: Object, where: tuple[str, ...]) -> Sight:
-    ready, healthy = condition(item, where, "Ready"), condition(item, where, "NodeHealthy")
-    sight = _judged(item, ready, healthy, condition(item, where, "Available").status)
-    only_gates = ready.status is Ready.UNKNOWN and healthy.status is Ready.TRUE
-    return replace(sight, stale=True) if only_gates and _gates_are_unseen(item, where) else sight
-
-
-def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
-    """Return whether a control-plane Machine's readiness gates are all True, except any that are Unknown because of a
-    failed connection.
-
-    One failed connection to etcd makes KubeadmControlPlane set a gate of every Machine to Unknown. Gates that are all
-    True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
-    recover.
-    """
-    gates = [condition(item, where, text(each, "conditionType")) for each in items(item, "spec", "readinessGates")]
-    unmet = (each for each in gates if each.status is not Ready.TRUE)
-    unseen = all(each.status is Ready.UNKNOWN and each.reason in UNSEEN_REASONS for each in unmet)
-    return bool(gates) and unseen and label(item, CONTROL_PLANE_LABEL) is not None
-
-
-def _stand_in(item: Object) -> Sight:
-    """Return the Machine's health according to its NodeHealthy condition.
-
-    This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
-    """
-    healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
-    return _judged(item, healthy, healthy, healthy.status)
-
-
-def _judged(item: Object, ready: Condition, healthy: Condition, available: Ready) -> Sight:
-    unseen = {ready.reason, healthy.reason} & UNSEEN_REASONS if ready.status is Ready.UNKNOWN else set()
-    if not text(item, "status", "nodeRef", "name"):
-        unseen.discard("InspectionFailed")  # there is no Node to inspect yet
-    return Sight(
-        ready=ready,
-        available=available,
-        stale=bool(unseen) or (_is_stale(item) and ready.found),
-        connection_down="ConnectionDown" in unseen,
-    )
+    if infrastructure:
+        return causes.infrastructure_cause(item, version)
+    return causes.not_ready_cause(item, version)
 
 
 def _deletion(deleting: Condition) -> str:
@@ -273,15 +217,15 @@ def _deletion(deleting: Condition) -> str:
     return causes.described("Deleting", deleting, LONGEST_DELETION) if deleting.status is Ready.TRUE else ""
 
 
-def _unmet(item: Object, where: tuple[str, ...], kinds: tuple[str, ...]) -> Iterator[str]:
+def _unmet_conditions(item: Object, where: tuple[str, ...], kinds: tuple[str, ...]) -> Iterator[str]:
     """Yield the required conditions that are not True. A missing condition counts as unmet."""
     for kind in kinds:
-        found = condition(item, where, kind)
-        if not found.found:
+        requirement = condition(item, where, kind)
+        if not requirement.found:
             yield f"{kind} is missing"
-        elif found.status is not Ready.TRUE:
-            why = causes.described(kind, found, LONGEST_REASON)
-            yield f"{kind} is {found.status}: {why}".removesuffix(": ")
+        elif requirement.status is not Ready.TRUE:
+            why = causes.described(kind, requirement, LONGEST_REASON)
+            yield f"{kind} is {requirement.status}: {why}".removesuffix(": ")
 
 
 def _addresses(item: Object) -> Iterator[str]:
@@ -289,45 +233,17 @@ def _addresses(item: Object) -> Iterator[str]:
 
     Entries that are not IPs are omitted, as they are never queried.
     """
-    return filter(is_ip, (*_of_type(item, "InternalIP"), *_of_type(item, "ExternalIP")))
+    return filter(is_ip, (*_addresses_of_type(item, "InternalIP"), *_addresses_of_type(item, "ExternalIP")))
 
 
-def _of_type(item: Object, kind: str) -> list[str]:
+def _addresses_of_type(item: Object, kind: str) -> list[str]:
     return [text(row, "address") for row in items(item, "status", "addresses") if text(row, "type") == kind]
 
 
-def _node_ready(item: Object, version: str) -> Condition:
-    """Return the Machine's NodeReady condition, which mirrors the Ready condition of its Node.
-
-    Before Cluster API 1.9 there is no such condition, so return NodeHealthy. That one also reflects memory, disk and
-    PID pressure on the Node.
-    """
-    where = NEW[version]
-    return condition(item, where, "NodeReady") if items(item, *where) else condition(item, OLD[version], "NodeHealthy")
-
-
-def _was_never_available(item: Object, where: tuple[str, ...]) -> bool:
-    """Unlike Ready, which alternates between False and Unknown while a machine starts, Available stays False."""
-    available = condition(item, where, "Available")
-    since = available.since if available.status is Ready.FALSE else None
-    return since is not None and abs(since - created(item)) <= AT_ONCE  # a restored status is older than its object
-
-
-def _was_never_ready(item: Object, node: Condition) -> bool:
-    """A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed."""
-    found_at = instant(item, "status", "lastUpdated") if text(item, "status", "phase") == "Running" else None
-    if node.status is Ready.TRUE or node.since is None:
-        return False
-    return any(abs(node.since - at) <= AT_ONCE for at in (created(item), found_at) if at)
-
-
 def _was_paused(item: Object, paused: Condition) -> bool:
-    return paused.status is Ready.TRUE or (paused.since is not None and paused.since > created(item) + FIRST_RECONCILE)
-
-
-def _is_silent(node: Condition) -> bool:
-    """Return whether the kubelet has stopped reporting or the Node was deleted. A missing condition is inconclusive."""
-    return node.found and (node.status is Ready.UNKNOWN or node.reason == "NodeDeleted")
+    if paused.status is Ready.TRUE:
+        return True
+    return paused.since is not None and paused.since > created(item) + FIRST_RECONCILE
 
 
 def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
@@ -340,18 +256,20 @@ def _remediation_blockers(item: Object, version: str) -> Iterator[str]:
     for key in (SKIP_REMEDIATION, REMEDIATE_MACHINE, DELETE_MACHINE):
         if annotation(item, key) is not None:
             yield f"it carries the annotation {key}"
-    owner_acts = owner(item).kind == "MachineSet"  # a TalosControlPlane ignores these conditions
-    for kind in (*(("OwnerRemediated", "HealthCheckSucceeded") if owner_acts else ()), "ExternallyRemediated"):
+
+    kinds = ["ExternallyRemediated"]
+    if owner(item).kind == "MachineSet":  # a TalosControlPlane ignores these conditions
+        kinds = ["OwnerRemediated", "HealthCheckSucceeded", *kinds]
+    for kind in kinds:
         if condition(item, where, kind).status is Ready.FALSE:
             yield f"its condition {kind} is False: a MachineHealthCheck is remediating it"
-    node, ready = _node_ready(item, version), condition(item, where, "Ready")
-    if ready.status is not Ready.TRUE and not node.found:
+
+    node = node_ready_condition(item, version)
+    ready = condition(item, where, "Ready")
+    if ready.status is Ready.TRUE:
+        return
+    if not node.found:
         yield "no condition reports whether its Node is Ready"
-    elif ready.status is not Ready.TRUE and node.status is Ready.TRUE:
+    elif node.status is Ready.TRUE:
         why = causes.not_ready_cause(item, version, LONGEST_REASON) or causes.one_line(ready.reason)
         yield f"its Node is Ready, something else is wrong, which a reboot may make worse: {why}"
-
-
-def _is_stale(item: Object) -> bool:
-    observed = whole(item, "status", "observedGeneration")
-    return observed is not None and observed < (whole(item, "metadata", "generation") or 0)

@@ -18,28 +18,27 @@ from guards.shared.naming import PAUSED_ANNOTATION
 def get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
     """Return the pool's API object. Raises KubeError."""
     if adapters := registry.of_kind(pool.kind):
-        return first_served(adapters, lambda each: cluster.get(each.kind, namespace, pool.name))
+        return first_served(adapters, lambda adapter: cluster.get(adapter.kind, namespace, pool.name))
     return cluster.get(MACHINE_DEPLOYMENT, namespace, pool.name)
 
 
 def why_not_now(cluster: ManagementCluster, parameters: Parameters, machine: Machine, pool: Pool) -> str | None:
-    """Read the Cluster, pool and Machine again, and return why the machine may no longer be remediated. None if it
-    still may.
+    """Read the Cluster, pool and Machine again, and return why the machine may no longer be remediated, or None.
 
     Raises KubeError, including NotFound.
     """
     namespace = parameters.cluster_namespace
-    found = cluster.get(CLUSTER, namespace, parameters.cluster_name)
-    facts = rows.cluster_row(found, cluster.served_version(CLUSTER))
-    owner = get_pool(cluster, namespace, pool)
-    own = cluster.get(MACHINE, namespace, machine.name)
+    cluster_item = cluster.get(CLUSTER, namespace, parameters.cluster_name)
+    facts = rows.cluster_row(cluster_item, cluster.served_version(CLUSTER))
+    pool_item = get_pool(cluster, namespace, pool)
+    machine_item = cluster.get(MACHINE, namespace, machine.name)
     if facts.hold is not None:
         return f"Cluster {facts.name} is now held: {facts.hold!r}"
     if facts.paused or facts.deleting:
         return f"Cluster {facts.name} is now {'paused' if facts.paused else 'being deleted'}"
-    if flag(owner, "spec", "paused") or annotation(owner, PAUSED_ANNOTATION) is not None:
+    if flag(pool_item, "spec", "paused") or annotation(pool_item, PAUSED_ANNOTATION) is not None:
         return f"{pool.kind} {pool.name} is now paused"
-    seen = (text(own, "metadata", "uid"), text(own, "metadata", "resourceVersion"))
-    if seen != (machine.uid, machine.resource_version):
+    revision = (text(machine_item, "metadata", "uid"), text(machine_item, "metadata", "resourceVersion"))
+    if revision != (machine.uid, machine.resource_version):
         return f"Machine {machine.name} has changed since the last poll"
     return None

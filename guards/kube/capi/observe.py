@@ -41,7 +41,7 @@ from guards.shared.resources import CLUSTERS
 
 RELIST_ALL = timedelta(minutes=5)
 
-EVERY_POLL = (CLUSTER, *(each.kind for each in registry.ADAPTERS), MACHINE)
+EVERY_POLL = (CLUSTER, *(adapter.kind for adapter in registry.ADAPTERS), MACHINE)
 """The kinds that are read again at every poll, even without a watch event.
 
 Watches select objects by the cluster-name label, so they may miss a Cluster or control plane that lacks it.
@@ -66,25 +66,21 @@ class Observer:
 
     Its burst allowance is refilled whenever a machine makes progress.
     """
-    _whole_at: datetime | None = None
+    _relisted_at: datetime | None = None
     _watching: frozenset[Kind] = frozenset()
-    _moving: frozenset[Scope] = frozenset()
+    _disrupted_scopes: frozenset[Scope] = frozenset()
     """The parts of the cluster (control plane, workers) in which a machine has been seen deleting or not Ready.
 
     Their pools are read even if the run does not roll them out. For example, a workers-only run also reads the control
     plane once a control-plane machine is down.
     """
-    _workers: frozenset[str] = frozenset()
+    _worker_uids: frozenset[str] = frozenset()
     """The UIDs of the worker Machines at the last poll, except those being deleted.
 
     When one of them starts deleting or disappears, the MachineSets and MachineDeployments are listed again.
     """
-    _denied: str = ""
-    """A message with the API error that prevented reading the pools outside this run's scope, such as the workers in a
-    control-plane run.
-
-    Empty if there was no such error.
-    """
+    _denial: str = ""
+    """The API error that prevents reading the pools outside this run's scope, as a note. Empty if there is none."""
     _adapter: Adapter | None = None
     """The adapter for the control-plane provider that was last detected. The next poll tries it first.
 
@@ -92,8 +88,7 @@ class Observer:
     """
     _generation: int | None = None
     """The control plane's generation at the last poll."""
-    _unfinished: bool = False
-    """Whether the latest poll raised an error."""
+    _last_poll_failed: bool = False
     _listings: Listings = field(init=False)
     _infrastructure: Infrastructure = field(init=False)
 
@@ -105,25 +100,29 @@ class Observer:
     def poll(self, changed: Iterable[Kind] = ()) -> Snapshot:
         """Return a current Snapshot of the Cluster. `changed` holds the kinds with watch events since the last poll."""
         now = self.clock.now()
-        after_failure, self._unfinished = self._unfinished, True
-        if self._whole_at is None or now - self._whole_at >= RELIST_ALL:
+        after_failure = self._last_poll_failed
+        self._last_poll_failed = True  # reset below, unless a request raises
+        if self._relisted_at is None or now - self._relisted_at >= RELIST_ALL:
             self._listings.forget(self.kinds)
             self._infrastructure.ask_again()
-            self._whole_at = now
+            self._relisted_at = now
         self._listings.forget((*changed, *EVERY_POLL))
         whole = not self.kinds
         if whole:
             self._adapter = None
+
         # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
-        namespace, name = self.parameters.cluster_namespace, self.parameters.cluster_name
-        gate = read_gate(self.cluster, namespace, name) if self.parameters.enforce else None
-        snapshot = with_provider(assemble(self._rows(), now, self.clock.server_ahead()), self.parameters)
+        gate = None
+        if self.parameters.enforce:
+            gate = read_gate(self.cluster, self.parameters.cluster_namespace, self.parameters.cluster_name)
+        snapshot = assemble(self._rows(), now, self.clock.server_ahead())
+        snapshot = with_provider(snapshot, self.parameters)
         snapshot = with_exemptions(snapshot, self.parameters)
-        if self._denied:
-            snapshot = replace(snapshot, notes=(*snapshot.notes, self._denied))
+        if self._denial:
+            snapshot = replace(snapshot, notes=(*snapshot.notes, self._denial))
         if after_failure:
             snapshot = replace(snapshot, after_failure=True)
-        self._unfinished = False
+        self._last_poll_failed = False
         return replace(snapshot, whole=whole, restored=self.cluster.went_back(), gate=gate, readings=self.readings())
 
     @property
@@ -140,34 +139,34 @@ class Observer:
         Once a machine in any other pool is deleting or not Ready, read all pools. No other run can monitor that
         machine, because a cluster has only one active run at a time.
         """
-        ours = [scope for scope in SCOPES if self.parameters.reads(scope)]
-        found = self._rows_of(ours)
-        self._moving |= {
-            Scope.CONTROL_PLANE if row.control_plane else Scope.WORKERS
-            for row in found.machines
-            if row.deleting_since or not (sight := row.sight or row.stand_in) or sight.ready.status is not Ready.TRUE
-        }
-        if self._denied or self._moving.issubset(ours):
-            return found
+        scopes = [scope for scope in SCOPES if self.parameters.reads(scope)]
+        polled = self._rows_of(scopes)
+        for machine in polled.machines:
+            if _is_disrupted(machine):
+                self._disrupted_scopes |= {Scope.CONTROL_PLANE if machine.control_plane else Scope.WORKERS}
+        if self._denial or self._disrupted_scopes.issubset(scopes):
+            return polled
         try:
             return self._rows_of(SCOPES)
         except Unauthenticated:
             raise
         except (Forbidden, NotServed) as error:
-            self._denied = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
-            return found
+            self._denial = f"the budget outside scope {self.parameters.scope} is not checked: {error}"
+            return polled
 
     def _rows_of(self, scopes: Collection[Scope]) -> Rows:
         facts = self._listings.once(CLUSTER, self._cluster)
-        control_plane, named = None, facts.control_plane_ref
-        if Scope.CONTROL_PLANE in scopes and named and registry.of_kind(named.kind):
-            control_plane = self._control_plane(named)
+        reference = facts.control_plane_ref
+        control_plane = None
+        if Scope.CONTROL_PLANE in scopes and reference and registry.of_kind(reference.kind):
+            control_plane = self._control_plane(reference)
         machines = self._listings.all(MACHINE, self._machine)
-        if named and control_plane and self._may_be_upgraded(control_plane, machines):
+        if reference and control_plane and self._may_be_upgraded(control_plane, machines):
             self._adapter = None
-            control_plane = self._control_plane(named)
+            control_plane = self._control_plane(reference)
         self._generation = control_plane.generation if control_plane else None
-        empty = Rows(
+
+        polled = Rows(
             cluster=facts,
             control_plane=control_plane,
             deployments=(),
@@ -176,13 +175,12 @@ class Observer:
             talos_configs={},
             infrastructure={},
         )
-        found = empty
         if control_plane and self._adapter:
             events = machine_events(self.cluster, self.parameters.cluster_namespace, self._adapter, machines)
-            found = self._with_origins(replace(empty, events=events), control_plane, self._adapter)
+            polled = self._with_origins(replace(polled, events=events), control_plane, self._adapter)
         if Scope.WORKERS in scopes:
-            found = self._with_deployments(found)
-        return replace(found, health_checks=tuple(self._health_checks()))
+            polled = self._with_deployments(polled)
+        return replace(polled, health_checks=tuple(self._health_checks()))
 
     def _health_checks(self) -> list[HealthCheckRow]:
         namespace = self.parameters.cluster_namespace
@@ -195,13 +193,15 @@ class Observer:
         try:
             return self._listings.one(CLUSTER, self.parameters.cluster_name, rows.cluster_row)
         except NotFound as error:
-            raise NotFound(str(error)).advising(
-                inspection("list the Clusters", f"kubectl get {CLUSTERS} -A")
-            ) from error
+            remedy = inspection("list the Clusters", f"kubectl get {CLUSTERS} -A")
+            raise NotFound(str(error)).advising(remedy) from error
 
-    def _control_plane(self, named: Reference) -> rows.PoolRow | None:
-        adapters = sorted(registry.of_kind(named.kind), key=lambda each: each is not self._adapter)
-        row = first_served(adapters, lambda each: self._listings.once(each.kind, lambda: self._get(each, named.name)))
+    def _control_plane(self, reference: Reference) -> rows.PoolRow | None:
+        def read(adapter: Adapter) -> rows.PoolRow | None:
+            return self._listings.once(adapter.kind, lambda: self._get_control_plane(adapter, reference.name))
+
+        last_used_first = sorted(registry.of_kind(reference.kind), key=lambda adapter: adapter is not self._adapter)
+        row = first_served(last_used_first, read)
         self._adapter = registry.of_version(row.kind, row.api_version) if row else None
         return row
 
@@ -211,14 +211,14 @@ class Observer:
         Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
         generation has changed, or a Machine has the newer provider's pre-terminate hook.
         """
-        preferred, current = registry.of_kind(control_plane.kind)[0], self._adapter
-        if current is None or current.provider == preferred.provider:
+        preferred = registry.of_kind(control_plane.kind)[0]
+        if self._adapter is None or self._adapter.provider == preferred.provider:
             return False
         hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
         hooked = any(row.member and hook in row.member.annotations for row in machines)
         return hooked or self._generation not in (None, control_plane.generation)
 
-    def _get(self, adapter: Adapter, name: str) -> rows.PoolRow | None:
+    def _get_control_plane(self, adapter: Adapter, name: str) -> rows.PoolRow | None:
         try:
             item = self.cluster.get(adapter.kind, self.parameters.cluster_namespace, name)
         except NotFound:
@@ -232,17 +232,16 @@ class Observer:
     def _machine(self, item: Object, version: str) -> rows.MachineRow:
         return rows.machine_row(item, version, self.parameters.required_conditions)
 
-    def _with_origins(self, seen: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
-        """Return the polled objects `seen`, plus each control-plane machine's infrastructure template and bootstrap
-        config.
+    def _with_origins(self, polled: Rows, control_plane: rows.PoolRow, adapter: Adapter) -> Rows:
+        """Add each control-plane machine's infrastructure template and bootstrap config to the polled objects.
 
         Machines that are being deleted are skipped.
         """
         if not adapter.compares_origins:
-            return seen
-        living = [row for row in seen.machines if row.control_plane and row.deleting_since is None]
-        wanted = control_plane.state.infrastructure
-        kind = replace(wanted, kind=wanted.kind.removesuffix("Template"), name="")
+            return polled
+        living = [row for row in polled.machines if row.control_plane and row.deleting_since is None]
+        template = control_plane.state.infrastructure
+        kind = replace(template, kind=template.kind.removesuffix("Template"), name="")
         infrastructure, unknown = self._infrastructure.origins([kind, *(row.infrastructure for row in living)])
         names = {row.bootstrap: row.bootstrap for row in living if row.bootstrap}
         try:
@@ -252,19 +251,20 @@ class Observer:
                 raise
             # Two API versions cannot be compared: the older one lacks fields.
             mixed = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
-            configs, unknown = {}, (*unknown, mixed)
-        return replace(seen, infrastructure=infrastructure, unknown=unknown, talos_configs=configs)
+            configs = {}
+            unknown = (*unknown, mixed)
+        return replace(polled, infrastructure=infrastructure, unknown=unknown, talos_configs=configs)
 
-    def _with_deployments(self, seen: Rows) -> Rows:
-        workers = frozenset(row.uid for row in seen.machines if not row.control_plane and row.deleting_since is None)
-        if self._workers - workers:  # the watch may not have announced the write that caused this departure yet
+    def _with_deployments(self, polled: Rows) -> Rows:
+        workers = frozenset(row.uid for row in polled.machines if not row.control_plane and row.deleting_since is None)
+        if self._worker_uids - workers:  # the watch may not have announced the write that caused this departure yet
             self._listings.forget((MACHINE_SET, MACHINE_DEPLOYMENT))
-        self._workers = workers
-        owners = {row.owner.uid for row in seen.machines if row.owner.kind == MACHINE_SET.name}
-        sets = self._listings.complete(MACHINE_SET, rows.machine_set_row, _uid, owners)
-        owners = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
-        deployments = self._listings.complete(MACHINE_DEPLOYMENT, rows.deployment_row, _uid, owners)
-        return replace(seen, machine_sets=tuple(sets), deployments=tuple(deployments))
+        self._worker_uids = workers
+        set_uids = {row.owner.uid for row in polled.machines if row.owner.kind == MACHINE_SET.name}
+        sets = self._listings.complete(MACHINE_SET, rows.machine_set_row, _uid, set_uids)
+        deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
+        deployments = self._listings.complete(MACHINE_DEPLOYMENT, rows.deployment_row, _uid, deployment_uids)
+        return replace(polled, machine_sets=tuple(sets), deployments=tuple(deployments))
 
     @property
     def _labels(self) -> str:
@@ -272,10 +272,15 @@ class Observer:
 
     def watch(self) -> None:
         """Watch the kinds that were read, so that the clock's `wait` returns early when one of them changes."""
-        new = self.kinds - self._watching - {CLUSTER, MACHINE_HEALTH_CHECK}
-        if new:
-            self.cluster.watch(new, self.parameters.cluster_namespace, self._labels)
-            self._watching |= new
+        unwatched = self.kinds - self._watching - {CLUSTER, MACHINE_HEALTH_CHECK}
+        if unwatched:
+            self.cluster.watch(unwatched, self.parameters.cluster_namespace, self._labels)
+            self._watching |= unwatched
+
+
+def _is_disrupted(machine: rows.MachineRow) -> bool:
+    health = machine.health or machine.legacy_health
+    return machine.deleting_since is not None or health is None or health.ready.status is not Ready.TRUE
 
 
 def _uid(row: rows.PoolRow) -> str:

@@ -9,7 +9,7 @@ from guards.parameters import Parameters, Scope
 
 def is_configured(kind: str, parameters: Parameters) -> bool:
     """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
-    return any(each.provider == parameters.control_plane_provider for each in registry.of_kind(kind))
+    return any(adapter.provider == parameters.control_plane_provider for adapter in registry.of_kind(kind))
 
 
 def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
@@ -18,34 +18,47 @@ def with_provider(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     The notes cover four cases: its kind is unsupported, it does not match `controlPlaneProvider`, the gate does not
     cover it, or its machines cannot be remediated.
     """
-    named = snapshot.cluster.control_plane_ref
-    if named is None:
+    reference = snapshot.cluster.control_plane_ref
+    if reference is None:
         return snapshot
-    adapters = registry.of_kind(named.kind)
+    adapters = registry.of_kind(reference.kind)
     if not adapters:
-        why = registry.unsupported(named.kind)
+        why = registry.unsupported(reference.kind)
         notes = [f"{why}: its rollouts are not gated"] if parameters.enforce else []
         return replace(snapshot, unsupported_control_plane=why, notes=(*snapshot.notes, *notes))
-    live = [pool.provider for pool in snapshot.pools_of(Scope.CONTROL_PLANE)] or [each.provider for each in adapters]
-    wrong = ""
-    if parameters.control_plane_provider not in live:
-        wrong = (
+
+    providers = [pool.provider for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
+    if not providers:  # the control plane was not read, so any provider of its kind is possible
+        providers = [adapter.provider for adapter in adapters]
+    mismatch = ""
+    if parameters.control_plane_provider not in providers:
+        choices = " or ".join(dict.fromkeys(providers))
+        mismatch = (
             f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC, trigger and gate do not cover "
-            f"{named}; in rollout.yaml set controlPlaneProvider: {' or '.join(dict.fromkeys(live))} for this cluster, "
+            f"{reference}; in rollout.yaml set controlPlaneProvider: {choices} for this cluster, "
             "then capi-rollout export, and sync"
         )
-    remediable = any(each.remediable for each in adapters)
+
+    pools = []
+    for pool in snapshot.pools:
+        if pool.provider:
+            pool = replace(pool, ungated=_why_ungated(pool, mismatch, parameters))
+        pools.append(pool)
+    remediable = any(adapter.remediable for adapter in adapters)
     return replace(
         snapshot,
-        pools=tuple(replace(p, ungated=_ungated(p, wrong, parameters)) if p.provider else p for p in snapshot.pools),
-        wrong_provider=wrong,
-        no_remediation="" if remediable else f"runs do not remediate the machines of a {named.kind} cluster",
+        pools=tuple(pools),
+        wrong_provider=mismatch,
+        no_remediation="" if remediable else f"runs do not remediate the machines of a {reference.kind} cluster",
     )
 
 
-def _ungated(pool: Pool, wrong: str, parameters: Parameters) -> str:
+def _why_ungated(pool: Pool, mismatch: str, parameters: Parameters) -> str:
     if not parameters.enforce:
         return ""
+    if mismatch:
+        return mismatch
     adapter = registry.of_provider(pool.provider)
-    impossible = "" if adapter and adapter.gate else "its provider cannot be gated; set enforce: false for this cluster"
-    return wrong or impossible or pool.ungated
+    if adapter is None or adapter.gate is None:
+        return "its provider cannot be gated; set enforce: false for this cluster"
+    return pool.ungated

@@ -49,6 +49,8 @@ NO_STATE = State("", NOTHING)
 
 @dataclass(frozen=True, slots=True)
 class PoolRow:
+    """A parsed control plane, MachineDeployment or MachineSet."""
+
     kind: str
     name: str
     uid: str
@@ -96,7 +98,7 @@ def cluster_row(item: Object, version: str) -> ClusterFacts:
     initialized = any(
         condition(item, where, "ControlPlaneInitialized").status is Ready.TRUE for where in (NEW[version], OLD[version])
     )
-    named = reference(item, "spec", "controlPlaneRef")
+    control_plane = reference(item, "spec", "controlPlaneRef")
     counters = (*NEW[version][:-1], "controlPlane")
     return ClusterFacts(
         name=required(item, "metadata", "name"),
@@ -105,7 +107,7 @@ def cluster_row(item: Object, version: str) -> ClusterFacts:
         paused=flag(item, "spec", "paused") or _annotated_paused(item),
         deleting=is_deleting(item),
         marks={key: value for key, value in string_map(item, "annotations").items() if key.startswith(MARK)},
-        control_plane_ref=named if named.kind or named.name else None,
+        control_plane_ref=control_plane if control_plane.kind or control_plane.name else None,
         control_plane_initialized=flag(item, "status", "initialization", "controlPlaneInitialized") or initialized,
         remote_connection=remote.status,
         remote_connection_message=one_line(remote.message),
@@ -120,7 +122,7 @@ def cluster_row(item: Object, version: str) -> ClusterFacts:
 def _control_plane_domains(item: Object, version: str) -> tuple[str, ...]:
     path = ("status", "failureDomains")
     if version == "v1beta2":
-        return tuple(text(each, "name") for each in items(item, *path) if flag(each, "controlPlane"))
+        return tuple(text(domain, "name") for domain in items(item, *path) if flag(domain, "controlPlane"))
     return tuple(name for name in sorted(mapping(item, *path)) if flag(item, *path, name, "controlPlane"))
 
 
@@ -141,7 +143,8 @@ def deployment_row(item: Object, version: str) -> PoolRow:
 
 
 def skipped_checks(item: Object) -> tuple[str, ...]:
-    return tuple(name.strip() for name in (annotation(item, SKIP_CHECKS) or "").split(",") if name)
+    names = (annotation(item, SKIP_CHECKS) or "").split(",")
+    return tuple(name.strip() for name in names if name)
 
 
 def deployment_strategy_path(version: str) -> tuple[str, ...]:
@@ -153,12 +156,15 @@ def rollout_after_path(version: str) -> tuple[str, ...]:
 
 
 def deletion_order_path(version: str) -> tuple[str, ...]:
-    older = ("spec", "strategy", "rollingUpdate", "deletePolicy")
-    return ("spec", "deletion", "order") if version == "v1beta2" else older
+    if version == "v1beta2":
+        return ("spec", "deletion", "order")
+    return ("spec", "strategy", "rollingUpdate", "deletePolicy")
 
 
 def min_ready_path(version: str) -> tuple[str, ...]:
-    return ("spec", "template", "spec", "minReadySeconds") if version == "v1beta2" else ("spec", "minReadySeconds")
+    if version == "v1beta2":
+        return ("spec", "template", "spec", "minReadySeconds")
+    return ("spec", "minReadySeconds")
 
 
 def machine_set_row(item: Object, version: str) -> PoolRow:
@@ -176,9 +182,14 @@ def control_plane_row(item: Object, version: str) -> PoolRow:
     adapter = registry.of_version(required(item, "kind"), version)
     if adapter is None:
         raise Malformed(f"{describe(item)}: no adapter reads this kind at {version}")
-    row, state = _pool_row(item, strategy(item, *adapter.strategy_path)), adapter.read(item)
+    row = _pool_row(item, strategy(item, *adapter.strategy_path))
+    state = adapter.read(item)
     return replace(
-        row, replicas=replicas(item, *adapter.replicas_path), blocked=state.blocked, state=state, api_version=version
+        row,
+        replicas=replicas(item, *adapter.replicas_path),
+        blocked=state.blocked,
+        state=state,
+        api_version=version,
     )
 
 
@@ -209,8 +220,8 @@ def talos_config_row(item: Object, version: str) -> tuple[str, Fingerprints]:
 def infrastructure_row(item: Object, version: str) -> tuple[Reference, Reference | None]:
     """Return a reference to an infrastructure machine, and to the template that it was cloned from."""
     group = required(item, "apiVersion").rpartition("/")[0]
-    itself = Reference(group, required(item, "kind"), required(item, "metadata", "name"))
-    return itself, cloned_from(item)
+    machine = Reference(group, required(item, "kind"), required(item, "metadata", "name"))
+    return machine, cloned_from(item)
 
 
 def strategy(item: Object, *root: str) -> Strategy:

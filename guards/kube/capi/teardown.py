@@ -22,7 +22,8 @@ _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*
 def read_teardown(item: Object, deleting: Condition) -> Teardown:
     """Return the state of the deletion of the Machine `item`, whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
-    prefix, provider_id = _HOOKS.get(reason), text(item, "spec", "providerID")
+    prefix = _HOOKS.get(reason)
+    provider_id = text(item, "spec", "providerID")
     starts = (instant(item, "status", "deletion", f"{stage}StartTime") for stage in _STAGES)
     return Teardown(
         reason=reason,

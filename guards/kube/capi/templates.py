@@ -41,11 +41,14 @@ class Fingerprints:
 
 
 def talos_fingerprints(spec: Mapping[str, Any]) -> Fingerprints:
-    typed = {key: _patches(value) if key == "configPatches" else _typed(value) for key, value in spec.items()}
-    return Fingerprints(
-        values={key: _hash(value) for key, value in sorted(typed.items()) if not _is_empty(value)},
-        empty=frozenset(path for key, value in spec.items() for path in _written_empty(value, key)),
-    )
+    hashes = {}
+    empty_paths: set[str] = set()
+    for key, value in sorted(spec.items()):
+        normalized = _normalize_patches(value) if key == "configPatches" else _without_empty_fields(value)
+        if not _is_empty(normalized):
+            hashes[key] = _hash(normalized)
+        empty_paths.update(_empty_paths(value, key))
+    return Fingerprints(hashes, frozenset(empty_paths))
 
 
 def _hash(value: Any) -> str:
@@ -60,35 +63,38 @@ def _is_empty(value: Any) -> bool:
     return value is None or (isinstance(value, str | list | dict) and not value)
 
 
-def _typed(value: Any) -> Any:
+def _without_empty_fields(value: Any) -> Any:
     """Return the value without empty fields, which Go's typed structs treat as absent. Empty list elements are kept."""
     if isinstance(value, dict):
-        fields = {key: _typed(entry) for key, entry in value.items()}
+        fields = {key: _without_empty_fields(entry) for key, entry in value.items()}
         return {key: entry for key, entry in fields.items() if not _is_empty(entry)}
-    return [_typed(entry) for entry in value] if isinstance(value, list) else value
+    return [_without_empty_fields(entry) for entry in value] if isinstance(value, list) else value
 
 
-def _patches(value: Any) -> Any:
+def _normalize_patches(value: Any) -> Any:
     """Normalize a list of JSON patches for comparison.
 
     An empty `op` or `path` counts as absent, as in the provider's Go struct. In `value`, which is raw JSON, "", [] and
     {} are kept.
     """
-    return [_patch(entry) for entry in value] if isinstance(value, list) else value
+    return [_normalize_patch(entry) for entry in value] if isinstance(value, list) else value
 
 
-def _patch(entry: Any) -> Any:
+def _normalize_patch(entry: Any) -> Any:
     if not isinstance(entry, dict):
         return entry
-    return [_typed(entry), _canonical(entry.get("value"))]  # absent is null: Go keeps no bytes for either
+    return [
+        _without_empty_fields(entry),
+        _canonical(entry.get("value")),
+    ]  # absent is null: Go keeps no bytes for either
 
 
-def _written_empty(value: Any, path: str) -> Iterator[str]:
+def _empty_paths(value: Any, path: str) -> Iterator[str]:
     if value == [] or (value == {} and path.partition(".")[0] == "imageFactory"):
         yield path
     elif isinstance(value, dict):
         for key, entry in value.items():
-            yield from _written_empty(entry, f"{path}.{key}")
+            yield from _empty_paths(entry, f"{path}.{key}")
 
 
 def talos_differences(have: Fingerprints, want: Fingerprints) -> list[str]:
@@ -97,13 +103,13 @@ def talos_differences(have: Fingerprints, want: Fingerprints) -> list[str]:
     Example: `controlPlaneConfig.configPatches 1a2b3c4d, wanted 5e6f7a8b`.
     """
     return [
-        f"controlPlaneConfig.{name} {_shown(have, name)}, wanted {_shown(want, name)}"
+        f"controlPlaneConfig.{name} {_short_hash(have, name)}, wanted {_short_hash(want, name)}"
         for name in sorted({*have.values, *want.values})
         if have.values.get(name) != want.values.get(name)
     ]
 
 
-def _shown(fingerprints: Fingerprints, name: str) -> str:
+def _short_hash(fingerprints: Fingerprints, name: str) -> str:
     return fingerprints.values.get(name, "absent")[:SHOWN]
 
 
@@ -113,17 +119,18 @@ def only_empty_in_one(have: Fingerprints, want: Fingerprints) -> set[str]:
     The Talos provider treats an empty and an absent field as different. Comparing the fields' hashes in `have` and
     `want` would miss that difference.
     """
-    apart = have.empty ^ want.empty
-    return {path for path in apart if _value(have, path) == _value(want, path)}
+    empty_in_one = have.empty ^ want.empty
+    return {path for path in empty_in_one if _field_hash(have, path) == _field_hash(want, path)}
 
 
-def _value(fingerprints: Fingerprints, path: str) -> str | None:
+def _field_hash(fingerprints: Fingerprints, path: str) -> str | None:
     return fingerprints.values.get(path.partition(".")[0])
 
 
 def cloned_from(item: Object) -> Reference | None:
     """Return the template that an infrastructure machine was cloned from, or None if its annotations are missing."""
-    name, kind_and_group = annotation(item, CLONED_FROM_NAME), annotation(item, CLONED_FROM_KIND)
+    name = annotation(item, CLONED_FROM_NAME)
+    kind_and_group = annotation(item, CLONED_FROM_KIND)
     if name is None or kind_and_group is None:
         return None
     kind, _, group = kind_and_group.partition(".")
@@ -149,8 +156,10 @@ class Template:
 
 
 _SPEC = ("spec", "template", "spec")
-_VERSION, _FAILURE_DOMAIN = (*_SPEC, "version"), (*_SPEC, "failureDomain")
-_BOOTSTRAP, _DATA_SECRET = (*_SPEC, "bootstrap", "configRef"), (*_SPEC, "bootstrap", "dataSecretName")
+_VERSION = (*_SPEC, "version")
+_FAILURE_DOMAIN = (*_SPEC, "failureDomain")
+_BOOTSTRAP = (*_SPEC, "bootstrap", "configRef")
+_DATA_SECRET = (*_SPEC, "bootstrap", "dataSecretName")
 _INFRASTRUCTURE = (*_SPEC, "infrastructureRef")
 
 
@@ -166,7 +175,7 @@ def machine_template(item: Object) -> Template:
 
 def template_fingerprint(template: Template, rollout_after: datetime | None) -> str:
     """Return a hash that changes whenever Cluster API would replace the machines, whatever the API version."""
-    references = [(each.kind_and_group, each.name) for each in (template.bootstrap, template.infrastructure)]
+    references = [(ref.kind_and_group, ref.name) for ref in (template.bootstrap, template.infrastructure)]
     return _hash([template.version, template.data_secret, template.failure_domain, references, str(rollout_after)])
 
 
@@ -181,7 +190,7 @@ def _template_differences(have: Template, want: Template) -> Iterator[str]:
     if have.bootstrap != want.bootstrap:
         yield f"bootstrap {unlike(have.bootstrap, want.bootstrap)}"
     if have.data_secret != want.data_secret:
-        yield f"dataSecretName {_quoted(have.data_secret)}, wanted {_quoted(want.data_secret)}"
+        yield f"dataSecretName {_secret_name(have.data_secret)}, wanted {_secret_name(want.data_secret)}"
     if have.infrastructure != want.infrastructure:
         yield f"infrastructure {unlike(have.infrastructure, want.infrastructure)}"
     if have.failure_domain != want.failure_domain:
@@ -196,7 +205,7 @@ def earlier_values(earlier: Template, current: Template) -> tuple[str, ...]:
     if earlier.bootstrap != current.bootstrap and earlier.bootstrap.name:
         values.append(f"{earlier.bootstrap.kind} {earlier.bootstrap.name}")
     if earlier.data_secret != current.data_secret:
-        values.append(f"dataSecretName {_quoted(earlier.data_secret)}")
+        values.append(f"dataSecretName {_secret_name(earlier.data_secret)}")
     if earlier.infrastructure != current.infrastructure:
         values.append(f"{earlier.infrastructure.kind} {earlier.infrastructure.name}")
     if earlier.failure_domain != current.failure_domain:
@@ -204,5 +213,5 @@ def earlier_values(earlier: Template, current: Template) -> tuple[str, ...]:
     return tuple(values)
 
 
-def _quoted(name: str | None) -> str:
+def _secret_name(name: str | None) -> str:
     return "absent" if name is None else name or '""'

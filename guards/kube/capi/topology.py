@@ -28,28 +28,30 @@ def read_topology(cluster: Object, version: str) -> Topology | None:
     return Topology(
         version=text(cluster, "spec", "topology", "version"),
         step=annotation(cluster, _UPGRADE_STEP) or "",
-        following=frozenset(_following(cluster)),
-        unapplied=_unapplied(cluster, version),
+        following=frozenset(_deployments_to_upgrade(cluster)),
+        unapplied=_why_unapplied(cluster, version),
     )
 
 
-def _following(cluster: Object) -> Iterator[str]:
-    for each in items(cluster, "spec", "topology", "workers", "machineDeployments"):
-        annotations = strings(each, "metadata", "annotations")
+def _deployments_to_upgrade(cluster: Object) -> Iterator[str]:
+    for deployment in items(cluster, "spec", "topology", "workers", "machineDeployments"):
+        annotations = strings(deployment, "metadata", "annotations")
         if f"{_PREFIX}hold-upgrade-sequence" in annotations:
-            return
+            return  # it also holds back every MachineDeployment after it
         if f"{_PREFIX}defer-upgrade" not in annotations:
-            yield text(each, "name")
+            yield text(deployment, "name")
 
 
-def _unapplied(cluster: Object, version: str) -> str:
-    new, old = (condition(cluster, where[version], "TopologyReconciled") for where in (NEW, OLD))
-    found, generation = new if new.found else old, whole(cluster, "metadata", "generation")
-    if not found.found or found.generation not in (None, generation):
+def _why_unapplied(cluster: Object, version: str) -> str:
+    current = condition(cluster, NEW[version], "TopologyReconciled")
+    legacy = condition(cluster, OLD[version], "TopologyReconciled")
+    reconciled = current if current.found else legacy
+    generation = whole(cluster, "metadata", "generation")
+    if not reconciled.found or reconciled.generation not in (None, generation):
         return f"the topology controller has not applied generation {generation} yet"
-    if found.status is not Ready.TRUE and found.reason in _NOT_APPLIED:
+    if reconciled.status is not Ready.TRUE and reconciled.reason in _NOT_APPLIED:
         # The message of a failure may quote variables and bootstrap configuration.
-        return f"TopologyReconciled is {found.status} ({one_line(found.reason)})"
+        return f"TopologyReconciled is {reconciled.status} ({one_line(reconciled.reason)})"
     return ""
 
 
@@ -66,7 +68,7 @@ def pending_for_control_plane(topology: Topology | None, version: str) -> str:
     """
     if topology is None or version in (topology.version, topology.step):
         return ""
-    return _pending(topology.step or topology.version)
+    return _pending_message(topology.step or topology.version)
 
 
 def pending_for_workers(topology: Topology | None, name: str, version: str) -> str:
@@ -76,8 +78,8 @@ def pending_for_workers(topology: Topology | None, name: str, version: str) -> s
     """
     if topology is None or name not in topology.following or version == topology.version:
         return ""
-    return _pending(topology.version)
+    return _pending_message(topology.version)
 
 
-def _pending(version: str) -> str:
+def _pending_message(version: str) -> str:
     return f"the topology controller has yet to start its upgrade to {version}"

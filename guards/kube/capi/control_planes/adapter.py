@@ -24,12 +24,7 @@ class AnnotationGate:
     """
 
     releases: tuple[Release, Release]
-    """The range of provider releases whose Machine removals the admission policy is known to block. It includes the
-    first release and excludes the second.
-
-    These releases begin every removal by setting the `etcd-leaving` annotation on the Machine. The policy rejects that
-    write.
-    """
+    """The provider releases that are known to begin every removal that way: from the first, to before the second."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,8 +153,7 @@ class Adapter(ABC):
     bootstrap: Kind
     bootstrap_template: Kind
     compares_origins: bool
-    """Whether this adapter itself compares each machine's template and bootstrap config with the spec to find outdated
-    machines.
+    """Whether the adapter finds outdated machines by comparing their template and bootstrap config with the spec.
 
     If true, `assess` needs each Member's `origin` and `config`, and the workflow's Role includes read access to the
     bootstrap kinds.
@@ -174,9 +168,7 @@ class Adapter(ABC):
     immutable: tuple[Path, ...] = ()
     """Fields whose change the provider's webhook rejects."""
     immutable_bootstrap: bool = False
-    """Whether this provider's bootstrap config templates are immutable, which means that a webhook rejects changes to
-    them.
-    """
+    """Whether a webhook rejects changes to this provider's bootstrap config templates."""
     image: str
     """The name of the provider's controller image, without registry, path and tag."""
     gate: AnnotationGate | DeleteGate | None
@@ -193,9 +185,7 @@ class Adapter(ABC):
     remediates_itself: bool = False
     """Whether the provider deletes Machines that fail a MachineHealthCheck. The gate admits those deletes."""
     event: str
-    """The prefix of the names under which the Argo Events EventSource publishes changes to control
-    planes of this kind.
-    """
+    """The prefix of the names under which the EventSource publishes changes to control planes of this kind."""
     labelled: bool = True
     """True if the Argo Events Sensor reads the Cluster's name from the control plane's cluster-name label.
 
@@ -208,8 +198,7 @@ class Adapter(ABC):
 
     @property
     def template(self) -> Kind:
-        """Return the template kind from which a ClusterClass creates the control plane, such as
-        KubeadmControlPlaneTemplate.
+        """Return the template kind from which a ClusterClass creates the control plane.
 
         Such a template has the control plane's fields nested under `spec.template`.
         """

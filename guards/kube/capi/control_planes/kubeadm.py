@@ -10,7 +10,7 @@ from datetime import timedelta
 
 from guards.kube.access import BOOTSTRAP, CONTROL_PLANE, Kind
 from guards.kube.capi.causes import LONGEST_REASON, one_line, scaling_cause
-from guards.kube.capi.conditions import MISSING, NEW, by_type
+from guards.kube.capi.conditions import MISSING, NEW, Condition, by_type
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, DeleteGate, Member, State
 from guards.kube.capi.references import reference
 from guards.kube.fields import instant, mapping, required, whole
@@ -18,7 +18,8 @@ from guards.kube.ports import Object
 from guards.shared.naming import DELETE_MACHINE
 from guards.shared.values import Ready
 
-_ETCD, _COMPONENTS = "EtcdClusterHealthy", "ControlPlaneComponentsHealthy"
+_ETCD = "EtcdClusterHealthy"
+_COMPONENTS = "ControlPlaneComponentsHealthy"
 _ETCD_MEMBER = "EtcdMemberHealthy"
 _MACHINE_HEALTH = (
     "APIServerPodHealthy",
@@ -37,9 +38,10 @@ class Kubeadm(Adapter):
     """The adapter for KubeadmControlPlane. It reads KCP's UpToDate condition instead of comparing configurations."""
 
     def read(self, item: Object) -> State:
-        found = by_type(item, NEW[self.version])
+        conditions = by_type(item, NEW[self.version])
         external = bool(mapping(item, *_EXTERNAL_ETCD))
-        needed = {name: found.get(name, MISSING) for name in ((_COMPONENTS,) if external else (_ETCD, _COMPONENTS))}
+        health_types = (_COMPONENTS,) if external else (_ETCD, _COMPONENTS)
+        needed = {name: conditions.get(name, MISSING) for name in health_types}
         # KCP sets this condition right after UpToDate. status.observedGeneration stays behind while the gate holds.
         generation = whole(item, "metadata", "generation")
         current = needed[_COMPONENTS].generation == generation
@@ -48,27 +50,34 @@ class Kubeadm(Adapter):
             version=required(item, *self.version_path),
             infrastructure=reference(item, *self.infrastructure_path),
             etcd_healthy=current and (external or needed[_ETCD].status is Ready.TRUE),
-            held_up=tuple(
-                f"{name} is {each.status}: {one_line(each.message or each.reason, LONGEST_REASON)}"
-                for name, each in needed.items()
-                if each.found and each.status is not Ready.TRUE
-            ),
+            held_up=tuple(_health_problems(needed)),
             blocked=scaling_cause(item, self.version),
             rollout_after=instant(item, *self.rollout_after_path),
             stale="" if current else f"its controller has not compared the machines with generation {generation} yet",
-            rolling_out=found.get("RollingOut", MISSING).status is Ready.TRUE,
+            rolling_out=conditions.get("RollingOut", MISSING).status is Ready.TRUE,
             external_etcd=external,
             rotates_before=timedelta(days=min(days, timedelta.max.days)),  # the API sets no maximum
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {each.name: _differences(each, control_plane) for each in control_plane.members}
+        outdated = {member.name: _differences(member, control_plane) for member in control_plane.members}
         return Assessment(
             outdated,
             unknown=tuple(_doubts(control_plane)),
             removal_order=tuple(_removal_order(control_plane, outdated)),
-            expendable=tuple(each.name for each in control_plane.members if _is_expendable(each, control_plane)),
+            expendable=tuple(member.name for member in control_plane.members if _is_expendable(member, control_plane)),
         )
+
+
+def _health_problems(conditions: Mapping[str, Condition]) -> Iterator[str]:
+    for name, condition in conditions.items():
+        if condition.found and condition.status is not Ready.TRUE:
+            detail = one_line(condition.message or condition.reason, LONGEST_REASON)
+            yield f"{name} is {condition.status}: {detail}"
+
+
+def _status(member: Member, condition_type: str) -> Ready:
+    return member.conditions.get(condition_type, MISSING).status
 
 
 def _differences(member: Member, control_plane: ControlPlane) -> tuple[str, ...]:
@@ -76,25 +85,27 @@ def _differences(member: Member, control_plane: ControlPlane) -> tuple[str, ...]
 
     The version and rollout.after are also compared here, because the UpToDate condition lags by one reconcile.
     """
-    wanted, verdict = control_plane.state, member.conditions.get("UpToDate", MISSING)
+    wanted = control_plane.state
+    up_to_date = member.conditions.get("UpToDate", MISSING)
     if member.version != wanted.version:
         return (f"version {member.version or 'absent'}, wanted {wanted.version}",)
     if wanted.rollout_after and member.created_at < wanted.rollout_after < control_plane.now:
         return (f"older than rollout.after {wanted.rollout_after:%Y-%m-%dT%H:%M:%SZ}",)
     # Reason Updating: an in-place update, or a kubelet of another version. KCP replaces neither.
-    if verdict.status is Ready.FALSE and verdict.reason != "Updating":
-        return (one_line(verdict.message, LONGEST_REASON) or "UpToDate is False",)
+    if up_to_date.status is Ready.FALSE and up_to_date.reason != "Updating":
+        return (one_line(up_to_date.message, LONGEST_REASON) or "UpToDate is False",)
     return ()
 
 
 def _doubts(control_plane: ControlPlane) -> Iterator[str]:
-    verdicts = {each.name: each.conditions.get("UpToDate", MISSING).status for each in control_plane.members}
+    """Yield the reasons why the UpToDate conditions may not show every outdated Machine."""
+    up_to_date = {member.name: _status(member, "UpToDate") for member in control_plane.members}
     if control_plane.state.stale:
         yield control_plane.state.stale
     for member in control_plane.members:
-        if member.has_node and not member.deleting and verdicts[member.name] is Ready.UNKNOWN:
+        if member.has_node and not member.deleting and up_to_date[member.name] is Ready.UNKNOWN:
             yield f"Machine {member.name} has no UpToDate condition, which Cluster API writes since 1.9"
-    if control_plane.state.rolling_out and Ready.FALSE not in verdicts.values():
+    if control_plane.state.rolling_out and Ready.FALSE not in up_to_date.values():
         yield "RollingOut is True, but no Machine has UpToDate False"
 
 
@@ -104,9 +115,12 @@ def _is_expendable(member: Member, control_plane: ControlPlane) -> bool:
     It needs at least two other Machines, whose etcd members must be healthy unless etcd is external. The Machine's own
     health is ignored, as in KubeadmControlPlane's preflight checks for a deletion.
     """
-    peers = [each for each in control_plane.members if each is not member]
-    healthy = all(each.conditions.get(_ETCD_MEMBER, MISSING).status is Ready.TRUE for each in peers)
-    return len(peers) >= 2 and not control_plane.state.stale and (healthy or control_plane.state.external_etcd)
+    peers = [peer for peer in control_plane.members if peer is not member]
+    if len(peers) < 2 or control_plane.state.stale:
+        return False
+    if control_plane.state.external_etcd:
+        return True
+    return all(_status(peer, _ETCD_MEMBER) is Ready.TRUE for peer in peers)
 
 
 def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
@@ -114,21 +128,25 @@ def _removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str
 
     Only the first is certain: replacements resize the failure domains.
     """
-    left = [each for each in control_plane.members if not each.deleting]
-    left.sort(key=lambda each: (each.created_at, each.name))
-    while left:
-        chosen = _in_fullest_domain(_eligible(left, outdated), left, tuple(control_plane.failure_domains))
-        left.remove(chosen)
+    remaining = [member for member in control_plane.members if not member.deleting]
+    remaining.sort(key=lambda member: (member.created_at, member.name))
+    while remaining:
+        chosen = _in_fullest_domain(_eligible(remaining, outdated), remaining, tuple(control_plane.failure_domains))
+        remaining.remove(chosen)
         yield chosen.name
 
 
 def _eligible(members: list[Member], outdated: Mapping[str, tuple[str, ...]]) -> list[Member]:
-    old = [each for each in members if outdated[each.name]]
-    marked = [each for each in members if DELETE_MACHINE in each.annotations]
-    unhealthy = [
-        each for each in old if any(each.conditions.get(c, MISSING).status is Ready.FALSE for c in _MACHINE_HEALTH)
-    ]
-    return [each for each in marked if outdated[each.name]] or marked or unhealthy or old or members
+    """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
+    old = [member for member in members if outdated[member.name]]
+    marked = [member for member in members if DELETE_MACHINE in member.annotations]
+    marked_and_old = [member for member in marked if outdated[member.name]]
+    unhealthy_and_old = [member for member in old if _is_unhealthy(member)]
+    return marked_and_old or marked or unhealthy_and_old or old or members
+
+
+def _is_unhealthy(member: Member) -> bool:
+    return any(_status(member, condition_type) is Ready.FALSE for condition_type in _MACHINE_HEALTH)
 
 
 def _in_fullest_domain(eligible: list[Member], members: Collection[Member], domains: tuple[str, ...]) -> Member:
@@ -137,11 +155,12 @@ def _in_fullest_domain(eligible: list[Member], members: Collection[Member], doma
     If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map
     order) at each reconcile, so its choice matches this one after a few attempts.
     """
-    if outside := [each for each in eligible if each.failure_domain not in domains]:
+    if outside := [member for member in eligible if member.failure_domain not in domains]:
         return outside[0]
-    candidates, sizes = (Counter(each.failure_domain for each in group) for group in (eligible, members))
+    candidates = Counter(member.failure_domain for member in eligible)
+    sizes = Counter(member.failure_domain for member in members)
     fullest = max(candidates, key=lambda name: (candidates[name], sizes[name], domains.index(name)))
-    return next(each for each in eligible if each.failure_domain == fullest)
+    return next(member for member in eligible if member.failure_domain == fullest)
 
 
 _BOOTSTRAP_VERSIONS = ("v1beta2", "v1beta1")

@@ -11,8 +11,9 @@ from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY, TALOS, KUBEADM, KUBEADM_V1BETA1)
 """All supported adapters, with each kind's preferred API version first."""
 
-DEFAULT, OTHER = TALOS.provider, "other"
-PROVIDERS = (*dict.fromkeys((DEFAULT, *(each.provider for each in ADAPTERS))), OTHER)
+DEFAULT = TALOS.provider
+OTHER = "other"
+PROVIDERS = (*dict.fromkeys((DEFAULT, *(adapter.provider for adapter in ADAPTERS))), OTHER)
 """The allowed values of `controlPlaneProvider` in the config file.
 
 With `other`, the control-plane object is not read, and a run covers only the workers.
@@ -21,23 +22,24 @@ With `other`, the control-plane object is not read, and a run covers only the wo
 
 def of_kind(kind: str) -> tuple[Adapter, ...]:
     """Return the adapters of a kind, preferred first; none if it is unsupported."""
-    return tuple(each for each in ADAPTERS if each.kind.name == kind)
+    return tuple(adapter for adapter in ADAPTERS if adapter.kind.name == kind)
 
 
 def of_version(kind: str, version: str) -> Adapter | None:
     """Return the adapter for objects of this kind and API version."""
-    return next((each for each in of_kind(kind) if each.version == version), None)
+    return next((adapter for adapter in of_kind(kind) if adapter.version == version), None)
 
 
 def of_provider(provider: str) -> Adapter | None:
     """Return the preferred adapter of a `controlPlaneProvider`; None for `other`."""
-    return next((each for each in ADAPTERS if each.provider == provider), None)
+    return next((adapter for adapter in ADAPTERS if adapter.provider == provider), None)
 
 
-KINDS: dict[str, Kind] = {
-    each.kind.name: replace(each.kind, versions=tuple(one.version for one in of_kind(each.kind.name)))
-    for each in ADAPTERS
-}
+def _with_all_versions(kind: Kind) -> Kind:
+    return replace(kind, versions=tuple(adapter.version for adapter in of_kind(kind.name)))
+
+
+KINDS: dict[str, Kind] = {adapter.kind.name: _with_all_versions(adapter.kind) for adapter in ADAPTERS}
 """The supported control-plane kinds by name, each with all its supported API versions.
 
 Do not use these for API requests, because discovery could pick a version that only another provider in the same API
@@ -50,7 +52,7 @@ POOL_KINDS = KINDS | {MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT}
 
 def pool_kind(kind: str, provider: str) -> Kind:
     """Return the Kubernetes kind of a pool, limited to the API versions that the given provider uses."""
-    versions = tuple(each.version for each in of_kind(kind) if each.provider == provider)
+    versions = tuple(adapter.version for adapter in of_kind(kind) if adapter.provider == provider)
     return replace(POOL_KINDS[kind], versions=versions or POOL_KINDS[kind].versions)
 
 

@@ -35,13 +35,13 @@ class Talos(Adapter):
             version=required(item, *self.version_path),
             infrastructure=reference(item, *self.infrastructure_path),
             etcd_healthy=_etcd_healthy(item),
-            held_up=tuple(_held_up(item)),
+            held_up=tuple(_health_problems(item)),
             blocked=control_plane_cause(item),
             config=talos_fingerprints(mapping(item, *CONFIG_PATH)),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        outdated = {each.name: tuple(_differences(each, control_plane.state)) for each in control_plane.members}
+        outdated = {member.name: tuple(_differences(member, control_plane.state)) for member in control_plane.members}
         fields = _empty_fields(control_plane)
         if not fields:
             return Assessment(outdated)
@@ -54,11 +54,16 @@ class Talos(Adapter):
 
 
 def _etcd_healthy(item: Object) -> bool:
-    found = (condition(item, ("status", "conditions"), f"EtcdClusterHealthy{end}") for end in ("", "Condition"))
-    return {each.status for each in found if each.found} == {Ready.TRUE}
+    """Return whether etcd's health is reported, and is True under each name that the condition has."""
+    statuses = set()
+    for name in ("EtcdClusterHealthy", "EtcdClusterHealthyCondition"):
+        health = condition(item, ("status", "conditions"), name)
+        if health.found:
+            statuses.add(health.status)
+    return statuses == {Ready.TRUE}
 
 
-def _held_up(item: Object) -> Iterator[str]:
+def _health_problems(item: Object) -> Iterator[str]:
     """Yield a message if the control plane's EtcdClusterHealthy or ControlPlaneComponentsHealthy condition is False.
 
     Both must recover before the rollout is complete. Unhealthy etcd also makes the provider stop the rollout. The names
@@ -66,9 +71,9 @@ def _held_up(item: Object) -> Iterator[str]:
     """
     for kind in ("EtcdClusterHealthy", "ControlPlaneComponentsHealthy"):
         for name in (kind, f"{kind}Condition"):
-            found = condition(item, ("status", "conditions"), name)
-            if found.status is Ready.FALSE:
-                yield f"{name} is False: {printable(found.message or found.reason, LONGEST_REASON)}"
+            health = condition(item, ("status", "conditions"), name)
+            if health.status is Ready.FALSE:
+                yield f"{name} is False: {printable(health.message or health.reason, LONGEST_REASON)}"
 
 
 def _differences(member: Member, wanted: State) -> Iterator[str]:
@@ -85,18 +90,17 @@ def _differences(member: Member, wanted: State) -> Iterator[str]:
 
 
 def _empty_fields(control_plane: ControlPlane) -> str:
-    """Return the config fields that are empty in the control plane but absent in a machine's TalosConfig, or vice
-    versa.
+    """Return the config fields that are empty in the control plane and absent in a TalosConfig, or vice versa.
 
     For example, one has `configPatches: []` and the other omits the key. The Talos provider treats that as a config
     change, while this tool treats the two as equal.
     """
-    found: set[str] = set()
+    paths: set[str] = set()
     wanted = control_plane.state.config
     for member in control_plane.members:
         if not member.deleting and member.config is not None and wanted is not None:
-            found |= only_empty_in_one(member.config, wanted)
-    return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(found))
+            paths |= only_empty_in_one(member.config, wanted)
+    return ", ".join(f"controlPlaneConfig.{path}" for path in sorted(paths))
 
 
 TALOS = Talos(

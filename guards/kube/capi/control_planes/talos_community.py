@@ -18,7 +18,8 @@ from guards.shared.values import Deletion, DeletionStage
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 _INFRASTRUCTURE = ("spec", "machineTemplate", "spec", "infrastructureRef")
 _CLEANUP_BEGUN = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
-_HOOK_STAGE, _DRAIN_STAGES = "WaitingForPreTerminateHook", ("DrainingNode", "WaitingForVolumeDetach")
+_HOOK_STAGE = "WaitingForPreTerminateHook"
+_DRAIN_STAGES = ("DrainingNode", "WaitingForVolumeDetach")
 
 _SERVED_WITHIN = timedelta(minutes=3)
 """The time within which the provider should remove its etcd pre-terminate hook from a Machine.
@@ -52,30 +53,31 @@ class TalosCommunity(Talos):
         return (*super().granted, EVENT)
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
-        deletions = tuple(_deletion(each, control_plane) for each in control_plane.members)
-        return replace(super().assess(control_plane), deletions=deletions, ungated=_ungated(control_plane))
+        deletions = tuple(_deletion(member, control_plane) for member in control_plane.members)
+        return replace(super().assess(control_plane), deletions=deletions, ungated=_why_ungated(control_plane))
 
     def explaining_event(self, member: Member) -> str:
         return "EtcdQuorumAtRisk" if _is_at_hook(member) else ""
 
 
-def _ungated(control_plane: ControlPlane) -> str:
-    bare = [each.name for each in control_plane.members if not each.deleting and HOOK not in each.annotations]
-    if not bare:
+def _why_ungated(control_plane: ControlPlane) -> str:
+    living = [member for member in control_plane.members if not member.deleting]
+    unhooked = [member.name for member in living if HOOK not in member.annotations]
+    if not unhooked:
         return ""
     return (
-        f"the annotation {HOOK} is missing on {', '.join(bare)}, so the provider may remove an etcd member before "
+        f"the annotation {HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd member before "
         "the gate can hold it; run the provider at v0.9, or at v0.8 with --enable-machine-pre-terminate-hook"
     )
 
 
 def _deletion(member: Member, control_plane: ControlPlane) -> Deletion:
     stage, detail = _stage(member, control_plane)
-    unsafe = "; ".join(_unsafe(member, control_plane))
+    unsafe = "; ".join(_deletion_risks(member, control_plane))
     return Deletion(member.name, stage, detail, unsafe, endless_drain=member.has_node and not member.drain_limited)
 
 
-def _unsafe(member: Member, control_plane: ControlPlane) -> Iterator[str]:
+def _deletion_risks(member: Member, control_plane: ControlPlane) -> Iterator[str]:
     if HOOK not in member.annotations:
         yield f"it lacks the annotation {HOOK}, so it would be wiped while it is still an etcd member"
     for peer in control_plane.members:
@@ -83,24 +85,29 @@ def _unsafe(member: Member, control_plane: ControlPlane) -> Iterator[str]:
             yield f"the provider is removing the etcd member of {peer.name}"
 
 
-def _reason(member: Member) -> str:
+def _deletion_reason(member: Member) -> str:
     return member.conditions.get("Deleting", MISSING).reason if member.deleting else ""
 
 
 def _is_at_hook(member: Member) -> bool:
-    return _reason(member) == _HOOK_STAGE and HOOK in member.annotations
+    return _deletion_reason(member) == _HOOK_STAGE and HOOK in member.annotations
 
 
 def _stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage | None, str]:
-    if _reason(member) in _DRAIN_STAGES:
+    """Return the stage that the Machine's deletion has reached, and an explanation if it is stuck there."""
+    if _deletion_reason(member) in _DRAIN_STAGES:
         return "drain", ""
     if not _is_at_hook(member):
         return None, ""
     if why := _why_not_served(member, control_plane):
         return "unserved-hook", why
+
     events = control_plane.events
-    if events and (hold := events.get(member.name)) and control_plane.now - hold.last_seen < _EVENT_CURRENT:
+    hold = events.get(member.name) if events else None
+    if hold and control_plane.now - hold.last_seen < _EVENT_CURRENT:
         return "quorum-hold", hold.note
+
+    # Without a current Event, only the elapsed time distinguishes a working provider from a stopped one.
     waited = control_plane.now - (member.hooks_since or member.deleting_since or control_plane.now)
     if waited < (_SERVED_WITHIN if member.hooks_since else _DELETED_WITHIN):
         return "etcd-hook", ""
@@ -110,16 +117,15 @@ def _stage(member: Member, control_plane: ControlPlane) -> tuple[DeletionStage |
 
 
 def _why_not_served(member: Member, control_plane: ControlPlane) -> str:
-    """Return why this deleting Machine must wait before the provider runs its pre-terminate hook. Empty if it need not
-    wait.
+    """Return why the provider does not run this deleting Machine's pre-terminate hook yet. Empty if it is its turn.
 
     The provider handles one deletion at a time, oldest first. If any deleting Machine lacks the hook, the provider
     waits until that Machine is gone.
     """
     if control_plane.paused:
         return f"{control_plane.paused} is paused"
-    deleting = sorted((each for each in control_plane.members if each.deleting), key=_deletion_order)
-    first = next((each for each in deleting if HOOK not in each.annotations), deleting[0])
+    deleting = sorted((peer for peer in control_plane.members if peer.deleting), key=_deletion_order)
+    first = next((peer for peer in deleting if HOOK not in peer.annotations), deleting[0])
     return "" if first is member else f"the provider waits until {first.name} is gone"
 
 

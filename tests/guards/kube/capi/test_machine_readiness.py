@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from guards.core.model import Ready
-from guards.kube.capi.machines import Sight
+from guards.kube.capi.machine_health import Health
 from guards.kube.capi.rows import machine_row
 from tests.support.kube.wire import (
     HEALTHY,
@@ -18,8 +18,8 @@ VERSIONS = ["v1beta2", "v1beta1"]
 BOTH = pytest.mark.parametrize("version", VERSIONS)
 
 
-def sight(wire: dict[str, Any], version: str) -> Sight:
-    found = machine_row(wire, version).sight
+def health(wire: dict[str, Any], version: str) -> Health:
+    found = machine_row(wire, version).health
     assert found is not None
     return found
 
@@ -31,14 +31,14 @@ def test_machine_with_dead_node_is_not_ready_in_v1beta1_and_v1beta2(version: str
     The v1beta1 Ready condition stays True in that case, so it must not be used.
     """
     dead = {"Ready": ("False", "NotReady"), "NodeHealthy": ("False", "NodeNotHealthy")}
-    found = sight(machine(version, seen=dead), version)
+    found = health(machine(version, seen=dead), version)
     assert found.ready.status is Ready.FALSE
     assert not found.stale
 
 
 @BOTH
 def test_machine_without_ready_condition_has_unknown_readiness_and_its_status_is_not_stale(version: str) -> None:
-    found = sight(machine(version, seen={"Deleting": ("False", "")}), version)
+    found = health(machine(version, seen={"Deleting": ("False", "")}), version)
     assert (found.ready.status, found.available) == (Ready.UNKNOWN, Ready.UNKNOWN)
     assert not found.stale
 
@@ -47,7 +47,7 @@ def test_machine_without_ready_condition_has_unknown_readiness_and_its_status_is
 @BOTH
 def test_status_is_stale_when_cluster_api_cannot_inspect_node(version: str, reason: str) -> None:
     unseen = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", reason)}
-    found = sight(machine(version, seen=unseen), version)
+    found = health(machine(version, seen=unseen), version)
     assert found.stale
     assert found.connection_down is (reason == "ConnectionDown")
 
@@ -63,30 +63,30 @@ def test_status_of_a_machine_without_a_node_counts_as_current_despite_an_inspect
     waits = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "InspectionFailed")}
     item = machine(version, seen=waits)
     del item["status"]["nodeRef"]
-    assert not sight(item, version).stale
+    assert not health(item, version).stale
 
 
 @BOTH
 def test_machine_status_is_not_stale_just_because_its_node_health_is_unknown(version: str) -> None:
     lost = {"Ready": ("Unknown", "ReadyUnknown"), "NodeHealthy": ("Unknown", "NodeHealthUnknown")}
-    assert not sight(machine(version, seen=lost), version).stale
+    assert not health(machine(version, seen=lost), version).stale
 
 
 @BOTH
 def test_machine_status_counts_as_stale_if_it_describes_an_older_generation_of_the_spec(version: str) -> None:
-    assert sight(machine(version, generation=2), version).stale
+    assert health(machine(version, generation=2), version).stale
 
 
 def test_machine_with_both_a_true_and_a_false_ready_condition_is_not_ready() -> None:
     wire = machine()
     wire["status"]["conditions"] += conditions(Ready=("False", "NotReady"))
-    assert sight(wire, "v1beta2").ready.status is Ready.FALSE
+    assert health(wire, "v1beta2").ready.status is Ready.FALSE
 
 
 @BOTH
 def test_machine_is_ready_but_not_available_while_it_waits_for_min_ready_seconds(version: str) -> None:
     seen = {**HEALTHY, "Available": ("False", "WaitingForMinReadySeconds")}
-    found = sight(machine(version, seen=seen), version)
+    found = health(machine(version, seen=seen), version)
     assert (found.ready.status, found.available) == (Ready.TRUE, Ready.FALSE)
 
 
@@ -94,14 +94,14 @@ def test_false_node_healthy_condition_makes_a_machine_not_ready_on_cluster_api_o
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("True", ""), NodeHealthy=("False", "NodeProvisioning"))
     row = machine_row(wire, "v1beta1")
-    assert row.sight is None
+    assert row.health is None
     assert row.only_old_conditions
-    assert row.stand_in is not None
-    assert (row.stand_in.ready.status, row.stand_in.available) == (Ready.FALSE, Ready.FALSE)
+    assert row.legacy_health is not None
+    assert (row.legacy_health.ready.status, row.legacy_health.available) == (Ready.FALSE, Ready.FALSE)
 
 
 def test_readiness_of_a_v1beta2_machine_is_never_read_from_its_legacy_conditions() -> None:
     row = machine_row(before_the_upgrade(machine("v1beta2")), "v1beta2")
-    assert row.sight is None
-    assert row.stand_in is None
+    assert row.health is None
+    assert row.legacy_health is None
     assert row.only_old_conditions is True

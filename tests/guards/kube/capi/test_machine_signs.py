@@ -7,7 +7,8 @@ import pytest
 
 from guards.core.model import Ready
 from guards.kube.capi.conditions import Condition
-from guards.kube.capi.machines import MachineRow, Sight, machine_row
+from guards.kube.capi.machine_health import Health
+from guards.kube.capi.machines import MachineRow, machine_row
 from guards.kube.capi.references import Reference
 from guards.kube.fields import Owner
 from tests.support.kube.wire import (
@@ -38,8 +39,8 @@ def test_healthy_control_plane_machine_parses_to_expected_row(version: str) -> N
         created_at=CREATED,
         deleting_since=None,
         deletion="",
-        sight=Sight(Condition(Ready.TRUE, "Ready", "", CREATED, found=True), Ready.TRUE),
-        stand_in=None,
+        health=Health(Condition(Ready.TRUE, "Ready", "", CREATED, found=True), Ready.TRUE),
+        legacy_health=None,
         only_old_conditions=False,
         node="node-cp-1",
         node_awaited="",
@@ -121,14 +122,14 @@ def test_machine_status_is_stale_if_its_observed_generation_is_behind_the_spec(
     wire = machine(generation=generation)
     wire["status"]["observedGeneration"] = observed
     row = machine_row(wire, "v1beta2")
-    assert row.sight is not None
-    assert row.sight.stale is stale
+    assert row.health is not None
+    assert row.health.stale is stale
 
 
 def test_status_of_a_machine_without_a_ready_condition_does_not_count_as_stale() -> None:
     """Check that a Machine without a Ready condition is not stale, because it has no earlier state to fall back on."""
     row = machine_row(machine(generation=2, seen={"NodeHealthy": ("Unknown", "")}), "v1beta2")
-    assert row.sight == Sight()
+    assert row.health == Health()
 
 
 @pytest.mark.parametrize(("ready", "healthy"), [("ConnectionDown", ""), ("", "ConnectionDown")])
@@ -137,9 +138,9 @@ def test_connection_down_marks_a_machine_as_unreachable_only_while_its_ready_con
 ) -> None:
     def seen(status: str) -> tuple[bool, bool]:
         found = {"Ready": (status, ready), "NodeHealthy": ("Unknown", healthy)}
-        sight = machine_row(machine(seen=found), "v1beta2").sight
-        assert sight is not None
-        return sight.stale, sight.connection_down
+        health = machine_row(machine(seen=found), "v1beta2").health
+        assert health is not None
+        return health.stale, health.connection_down
 
     assert seen("Unknown") == (True, True)
     assert seen("False") == (False, False)
@@ -149,13 +150,13 @@ def test_readiness_is_read_from_the_node_healthy_condition_on_cluster_api_older_
     wire = before_the_upgrade(machine("v1beta1"))
     wire["status"]["conditions"] = conditions(Ready=("False", "x"), NodeHealthy=("True", "y"))
     row = machine_row(wire, "v1beta1")
-    assert row.stand_in == Sight(Condition(Ready.TRUE, "y", "", CREATED, found=True), Ready.TRUE)
+    assert row.legacy_health == Health(Condition(Ready.TRUE, "y", "", CREATED, found=True), Ready.TRUE)
     wire["status"]["conditions"] = []
     row = machine_row(wire, "v1beta1")
-    assert row.sight is None
-    assert row.stand_in is None
+    assert row.health is None
+    assert row.legacy_health is None
     assert row.only_old_conditions is False
-    assert machine_row(machine("v1beta1"), "v1beta1").stand_in is None, "the newer ones are there"
+    assert machine_row(machine("v1beta1"), "v1beta1").legacy_health is None, "the newer ones are there"
 
 
 @pytest.mark.parametrize(("provisioned", "ready"), [(True, True), (False, False), (None, False)])

@@ -1,0 +1,130 @@
+"""Read the health of a Machine and its Node from the Machine's conditions, and detect a stale status."""
+
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from guards.core.model import Ready
+from guards.kube.capi.conditions import MISSING, NEW, OLD, Condition, condition
+from guards.kube.fields import (
+    created,
+    instant,
+    items,
+    label,
+    text,
+    whole,
+)
+from guards.kube.ports import Object
+from guards.shared.naming import (
+    CONTROL_PLANE_LABEL,
+)
+
+UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
+"""The reasons of NodeHealthy=Unknown which mean that Cluster API cannot inspect the Node, not that it is unhealthy."""
+
+_DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
+
+AT_ONCE = timedelta(seconds=10)
+"""A time in which no Node can become Ready, receive data and fail again."""
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    """A Machine's health according to one style of conditions, either v1beta2 or the older one."""
+
+    ready: Condition = MISSING
+    available: Ready = Ready.UNKNOWN
+    stale: bool = False
+    connection_down: bool = False
+
+
+def read_health(item: Object, where: tuple[str, ...]) -> Health:
+    """Return the Machine's health according to its v1beta2-style conditions, which are at `where`."""
+    ready = condition(item, where, "Ready")
+    healthy = condition(item, where, "NodeHealthy")
+    health = _health(item, ready, healthy, condition(item, where, "Available").status)
+    only_gates = ready.status is Ready.UNKNOWN and healthy.status is Ready.TRUE
+    if only_gates and _gates_are_unseen(item, where):
+        return replace(health, stale=True)
+    return health
+
+
+def read_legacy_health(item: Object) -> Health:
+    """Return the Machine's health according to its NodeHealthy condition.
+
+    This is needed for Cluster API before 1.9, where a Machine's Ready condition ignores the state of its Node.
+    """
+    healthy = condition(item, OLD["v1beta1"], "NodeHealthy")
+    return _health(item, healthy, healthy, healthy.status)
+
+
+def _health(item: Object, ready: Condition, healthy: Condition, available: Ready) -> Health:
+    unseen = set()
+    if ready.status is Ready.UNKNOWN:
+        unseen = {ready.reason, healthy.reason} & UNSEEN_REASONS
+    if not text(item, "status", "nodeRef", "name"):
+        unseen.discard("InspectionFailed")  # there is no Node to inspect yet
+    return Health(
+        ready=ready,
+        available=available,
+        stale=bool(unseen) or (_is_stale(item) and ready.found),
+        connection_down="ConnectionDown" in unseen,
+    )
+
+
+def _gates_are_unseen(item: Object, where: tuple[str, ...]) -> bool:
+    """Return whether each readiness gate of a control-plane Machine is True, or Unknown for lack of a connection.
+
+    One failed connection to etcd makes KubeadmControlPlane set a gate of every Machine to Unknown. Gates that are all
+    True also count, because a different controller computes Ready and may leave it Unknown for a moment after they
+    recover.
+    """
+    gates = [condition(item, where, text(gate, "conditionType")) for gate in items(item, "spec", "readinessGates")]
+    unmet = (gate for gate in gates if gate.status is not Ready.TRUE)
+    unseen = all(gate.status is Ready.UNKNOWN and gate.reason in UNSEEN_REASONS for gate in unmet)
+    return bool(gates) and unseen and label(item, CONTROL_PLANE_LABEL) is not None
+
+
+def _is_stale(item: Object) -> bool:
+    observed = whole(item, "status", "observedGeneration")
+    return observed is not None and observed < (whole(item, "metadata", "generation") or 0)
+
+
+def node_ready_condition(item: Object, version: str) -> Condition:
+    """Return the Machine's NodeReady condition, which mirrors the Ready condition of its Node.
+
+    Before Cluster API 1.9 there is no such condition, so return NodeHealthy. That one also reflects memory, disk and
+    PID pressure on the Node.
+    """
+    if items(item, *NEW[version]):
+        return condition(item, NEW[version], "NodeReady")
+    return condition(item, OLD[version], "NodeHealthy")
+
+
+def is_kubelet_silent(node: Condition) -> bool:
+    """Return whether the kubelet has stopped reporting or the Node was deleted. A missing condition is inconclusive."""
+    return node.found and (node.status is Ready.UNKNOWN or node.reason == "NodeDeleted")
+
+
+def is_failing(item: Object, where: tuple[str, ...]) -> bool:
+    return any(condition(item, where, kind).status is Ready.FALSE for kind in _DELETION_HEALTH)
+
+
+def was_never_available(item: Object, where: tuple[str, ...]) -> bool:
+    """Return whether Available has been False since the Machine was created.
+
+    Ready cannot show that, because it alternates between False and Unknown while a machine starts.
+    """
+    available = condition(item, where, "Available")
+    if available.status is not Ready.FALSE or available.since is None:
+        return False
+    return abs(available.since - created(item)) <= AT_ONCE  # a restored status is older than its object
+
+
+def was_never_ready(item: Object, node: Condition) -> bool:
+    """Return whether the Node has not been Ready since the Machine was created, or since the Node appeared."""
+    # A Machine enters the phase Running when its Node is found, and `lastUpdated` is when the phase last changed.
+    is_running = text(item, "status", "phase") == "Running"
+    found_at = instant(item, "status", "lastUpdated") if is_running else None
+    if node.status is Ready.TRUE or node.since is None:
+        return False
+    return any(abs(node.since - start) <= AT_ONCE for start in (created(item), found_at) if start)
