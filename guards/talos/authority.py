@@ -1,5 +1,4 @@
-"""Find out why a Talos machine's certificate has an unknown CA: the machine is in maintenance mode, or is not in this
-cluster.
+"""Find out why a certificate has an unknown CA: the machine is in maintenance mode, or is not in this cluster.
 
 To see the certificate, a second TLS handshake is made without verification. It sends neither a request nor the client
 certificate, and its result is used for nothing else.
@@ -18,49 +17,47 @@ TALOS = "talos"
 """The Organization in every Talos cluster's CA certificate (secrets.NewTalosCA)."""
 
 
-async def looked_at(connection: Connection, first: Unanswered) -> Unanswered:
-    """Repeat the TLS handshake without verification to tell a machine in maintenance mode from a server outside this
-    cluster.
+async def inspect_certificate(connection: Connection, first: Unanswered) -> Unanswered:
+    """Repeat the TLS handshake without verification, and return a more exact failure.
 
     `first` is the original unknown-CA failure. It is returned unchanged if the handshake is inconclusive.
     """
-    async with Connection(connection.address, connection.port, _unverified(), connection.limits) as poll:
+    async with Connection(connection.address, connection.port, _unverified_context(), connection.limits) as probe:
         try:
-            await poll.open()
-            wants: bool | None = False
+            await probe.open()
+            asks_for_ours: bool | None = False
         except Exception as error:
-            wants = asks_for_a_certificate(error) or None
-        found = _judge(poll.certificate, wants)
-    return unanswered(connection, *found) if found else first
+            asks_for_ours = asks_for_a_certificate(error) or None
+        diagnosis = _classify(probe.certificate, asks_for_ours)
+    return unanswered(connection, *diagnosis) if diagnosis else first
 
 
-def _unverified() -> ssl.SSLContext:
+def _unverified_context() -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.set_alpn_protocols(["h2"])
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     return context
 
 
-def _judge(certificate: bytes | None, wants: bool | None) -> tuple[NoAnswer, str] | None:
-    """Determine from a server's certificate whether it is a Talos machine in maintenance mode or a server outside this
-    cluster.
+def _classify(certificate: bytes | None, asks_for_ours: bool | None) -> tuple[NoAnswer, str] | None:
+    """Return whether the server is in maintenance mode or outside this cluster, and why. None if that is unclear.
 
-    Return that category with an explanation, or None if it is unclear. `wants` is whether the server requested a client
-    certificate, or None if that is unknown.
+    `asks_for_ours` is whether the server requested a client certificate, or None if that is unknown.
     """
     if certificate is None:
         return None
     try:
-        read = from_der(certificate)
+        parsed = from_der(certificate)
     except ValueError:
         return None
-    of_talos = ("O", TALOS) in read.issuer
-    if ("CN", MAINTENANCE) in read.subject or (of_talos and wants is False):
+    issued_by_talos = ("O", TALOS) in parsed.issuer
+    if ("CN", MAINTENANCE) in parsed.subject or (issued_by_talos and asks_for_ours is False):
         return NoAnswer.UNKNOWN_AUTHORITY, "maintenance mode: it has a certificate of its own and asks for none"
-    if of_talos and wants:
+    if issued_by_talos and asks_for_ours:
         return NoAnswer.FOREIGN, "a machine of another cluster, or our talosconfig is another cluster's"
-    if of_talos:
+    if issued_by_talos:
         return None
-    issuer = ",".join(f"{kind}={value}" for kind, value in read.issuer)
+    issuer = ",".join(f"{kind}={value}" for kind, value in parsed.issuer)
     return NoAnswer.FOREIGN, f"another TLS server, its certificate was issued by {issuer!r}"

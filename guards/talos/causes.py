@@ -1,5 +1,4 @@
-"""Translation of `talosctl` errors into messages that are safe to show. The originals quote patch values, which can be
-secrets.
+"""Translate `talosctl` errors into messages that are safe to show. The originals can quote secrets from a patch.
 
 Only the constant texts of this module, a line number, the path of an unknown key, and plain words that occur in no
 value of a patch are ever returned.
@@ -82,48 +81,68 @@ def cause(message: str, knows: Callable[[str], bool], patches: Sequence[str] = (
     """
     if unknown := _UNKNOWN_KEYS.match(message):
         return f"unknown key {_first_unknown(unknown[1], unknown[2], knows)}".rstrip()
-    found = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
-    found = found or f"{WITHHELD}{_masked(message, patches) if patches else ''}"
-    return f"{found} in line {line[1]}" if (line := _LINE.search(message)) else found
+    explanation = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
+    if not explanation:
+        explanation = WITHHELD
+        if patches:
+            explanation += _masked_error(message, patches)
+    if line := _LINE.search(message):
+        explanation += f" in line {line[1]}"
+    return explanation
 
 
-def _masked(message: str, patches: Sequence[str]) -> str:
+def _masked_error(message: str, patches: Sequence[str]) -> str:
     """Return the first error in parentheses, with `*` for whatever is quoted, is not a plain word, or is in a value."""
+    texts: list[str] = []
     try:
-        documents = [each for text in patches for each in yaml.compose_all(text, yaml.SafeLoader)]
-        private = " ".join(each for document in documents for each in _private(document, set())).lower()
+        for patch in patches:
+            for document in yaml.compose_all(patch, yaml.SafeLoader):
+                texts += _private_texts(document, set())
     except (yaml.YAMLError, RecursionError):
+        return ""  # the values are unknown, so no word is safe
+    private_text = " ".join(texts).lower()
+    private_words = set(_WORD.findall(private_text))
+    long_words = [word for word in private_words if len(word) > 3]
+
+    def is_private(word: str) -> bool:
+        if len(word) <= 3:
+            return word in private_words
+        # talosctl may cut a value short, or join it to a word of its own.
+        return word in private_text or any(long_word in word for long_word in long_words)
+
+    first_error = next((line for line in message.splitlines() if not _NO_ERROR.search(line)), "")
+    tokens = _QUOTED.sub("*", first_error[:2000]).strip("\t* ").split()
+    shown = []
+    for token in tokens[:_MOST_WORDS]:
+        words = _WORD.findall(token.lower())
+        if _PLAIN.fullmatch(token) and not any(is_private(word) for word in words):
+            shown.append(token)
+        elif not shown or shown[-1] != "*":
+            shown.append("*")
+    if shown in ([], ["*"]):
         return ""
-    words = set(_WORD.findall(private))
-    long = [each for each in words if len(each) > 3]
-
-    def is_private(word: str) -> bool:  # talosctl may cut a value short, or join it to a word of its own
-        return word in words or (len(word) > 3 and (word in private or any(each in word for each in long)))
-
-    first = next((line for line in message.splitlines() if not _NO_ERROR.search(line)), "")
-    tokens = _QUOTED.sub("*", first[:2000]).strip("\t* ").split()[:_MOST_WORDS]
-    shown = [
-        each if _PLAIN.fullmatch(each) and not any(map(is_private, _WORD.findall(each.lower()))) else "*"
-        for each in tokens
-    ]
-    return f" ({re.sub(r'[*]( [*])+', '*', ' '.join(shown))})" if set(shown) - {"*"} else ""
+    return f" ({' '.join(shown)})"
 
 
-def _private(node: yaml.Node, seen: set[int]) -> Iterator[str]:
+def _private_texts(node: yaml.Node, seen: set[int]) -> Iterator[str]:
     """Yield the values, and the keys that may be a part of one."""
     if isinstance(node, yaml.ScalarNode):
         yield node.value
         if node.tag.endswith(":binary"):
             yield SafeConstructor().construct_yaml_binary(node).decode(errors="replace")
-    elif id(node) not in seen:  # an alias
-        seen.add(id(node))
-        for each in node.value:
-            key, value = each if isinstance(node, yaml.MappingNode) else (None, each)
-            if key and (
-                value.tag.endswith(":null") or not (isinstance(key.value, str) and _FIELD.fullmatch(key.value))
-            ):
-                yield from _private(key, seen)
-            yield from _private(value, seen)
+        return
+    if id(node) in seen:  # an alias
+        return
+    seen.add(id(node))
+    if isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            is_field_name = isinstance(key.value, str) and _FIELD.fullmatch(key.value)
+            if value.tag.endswith(":null") or not is_field_name:
+                yield from _private_texts(key, seen)
+            yield from _private_texts(value, seen)
+    else:
+        for element in node.value:
+            yield from _private_texts(element, seen)
 
 
 def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
@@ -141,20 +160,25 @@ def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> 
     path: list[str | None] = []  # None stands for an item of a list
     while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _DEEPEST:
         if isinstance(node, yaml.SequenceNode):
-            node = next((each for each in node.value if each.value), node.value[0])
+            node = next((element for element in node.value if element.value), node.value[0])
             path.append(None)
             continue
         key, node = node.value[0]
         path.append(str(key.value))
-        if not knows(json.dumps(head | _nested(path))):
+        if not knows(json.dumps(head | _document_with(path))):
             # In `{password: a,b}`, the rest of the value becomes a key without a value.
-            last = "*" if node.tag.endswith(":null") else path[-1]
-            names = (each if _FIELD.fullmatch(each) else "*" for each in (*path[:-1], last) if each is not None)
-            return ".".join(names) + (f" in {kind[2]}" if kind else "")
+            if node.tag.endswith(":null"):
+                path[-1] = "*"
+            return _masked_path(path) + (f" in {kind[2]}" if kind else "")
     return ""
 
 
-def _nested(path: list[str | None]) -> Any:
+def _masked_path(path: list[str | None]) -> str:
+    keys = [key for key in path if key is not None]
+    return ".".join(key if _FIELD.fullmatch(key) else "*" for key in keys)
+
+
+def _document_with(path: list[str | None]) -> Any:
     value: Any = None
     for key in reversed(path):
         value = [value] if key is None else {key: value}

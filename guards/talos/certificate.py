@@ -35,16 +35,18 @@ def last_end(bundle: bytes) -> datetime:
 
 
 def values(name: Name, kind: str) -> list[str]:
-    return [value for each, value in name if each == kind]
+    return [value for attribute_type, value in name if attribute_type == kind]
 
 
 def _parse(load: Callable[[bytes], x509.Certificate], data: bytes) -> Certificate:
     try:
-        read = load(data)
-        return Certificate(_name(read.issuer), _name(read.subject), read.not_valid_before_utc, read.not_valid_after_utc)
+        parsed = load(data)
+        return Certificate(
+            _name(parsed.issuer), _name(parsed.subject), parsed.not_valid_before_utc, parsed.not_valid_after_utc
+        )
     except (x509.InvalidVersion, KeyError, TypeError) as error:  # the last two: a name attribute of a wrong ASN.1 type
         raise ValueError(f"malformed certificate: {error}") from error
 
 
 def _name(name: x509.Name) -> Name:
-    return tuple((each.rfc4514_attribute_name, str(each.value)) for each in name)
+    return tuple((attribute.rfc4514_attribute_name, str(attribute.value)) for attribute in name)

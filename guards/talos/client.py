@@ -6,7 +6,6 @@ this package.
 """
 
 import asyncio
-import re
 import threading
 from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import replace
@@ -20,10 +19,11 @@ from guards.talos.connection import Connection, Limits, within
 from guards.talos.methods import REBOOT
 from guards.talos.no_answer import refused, silent
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, Refused, Unproven
-from guards.talos.questions import who
+from guards.talos.questions import hostname_and_boot_time
 from guards.talos.rounds import ask_all
 from guards.talos.talos_pb2 import RebootRequest
 from guards.talos.talosconfig import Login, load
+from guards.talos.versions import minor
 
 T = TypeVar("T")
 Verify = Callable[[Connection], Coroutine[Any, Any, None]]
@@ -59,30 +59,34 @@ class TalosClient:
         stop: threading.Event | None = None,
     ) -> None:
         self._file = talosconfig
-        self._now, self._limits, self._port = now, limits or Limits(), port
+        self._now = now
+        self._limits = limits or Limits()
+        self._port = port
         self._stop = stop or threading.Event()
 
     def credential(self) -> Credential:
         return self._login().credential
 
     def ask(self, targets: Iterable[Target]) -> Round:
-        begun_at, wanted = self._now(), tuple(targets)
+        begun_at = self._now()
+        targets = tuple(targets)
+        control_plane = [target.uid for target in targets if target.control_plane]
         try:
             login = self._login()
         except (NoCredential, BadCredential) as error:
             unasked = Unanswered(NoAnswer.NOT_ASKED, str(error))
-            unanswered = {target.uid: unasked for target in wanted}
-            return Round(begun_at, unanswered, {target.uid: unasked for target in wanted if target.control_plane})
-        found = run(ask_all(wanted, login.tls, self._port, self._limits))
-        machines = {uid: machine for uid, (machine, _) in found.items()}
-        etcd = {target.uid: found[target.uid][1] for target in wanted if target.control_plane}
+            unanswered = {target.uid: unasked for target in targets}
+            return Round(begun_at, unanswered, dict.fromkeys(control_plane, unasked))
+        responses = run(ask_all(targets, login.tls, self._port, self._limits))
+        machines = {uid: response.machine for uid, response in responses.items()}
+        etcd = {uid: responses[uid].etcd for uid in control_plane}
         return Round(begun_at, machines, etcd)
 
     def connect(self, machine: Answer) -> "OpenChannel":
         async def require_same_boot(connection: Connection) -> None:
-            found = await who(connection)
-            if found != (machine.hostname, machine.boot_time):
-                raise NotConnected(_somebody_else(machine, *found))
+            identity = await hostname_and_boot_time(connection)
+            if identity != (machine.hostname, machine.boot_time):
+                raise NotConnected(_identity_mismatch(machine, *identity))
 
         return self._channel(machine.address, machine.version, require_same_boot)
 
@@ -105,11 +109,14 @@ class OpenChannel:
     Its asyncio event loop runs only during method calls.
     """
 
-    def __init__(self, version: str, made: Callable[[], Connection], verify: Verify, stop: threading.Event) -> None:
-        self._stop, self._version = stop, version
+    def __init__(
+        self, version: str, new_connection: Callable[[], Connection], verify: Verify, stop: threading.Event
+    ) -> None:
+        self._stop = stop
+        self._version = version
         self._runner = _runner()
         try:
-            self._connection = self._runner.run(_opened(made, verify))
+            self._connection = self._runner.run(_connect(new_connection, verify))
         except BaseException:
             self._runner.close()
             raise
@@ -117,7 +124,7 @@ class OpenChannel:
     def reboot(self, mode: RebootMode) -> None:
         if self._stop.is_set():
             raise Unproven("not rebooted: this step is shutting down")
-        self._runner.run(self._reboot(_supported(mode, self._version)))
+        self._runner.run(self._reboot(_supported_mode(mode, self._version)))
 
     def close(self) -> None:
         self._runner.run(self._connection.__aexit__(None, None, None))
@@ -133,20 +140,16 @@ class OpenChannel:
             raise Unproven(f"whether it reboots is unknown: {text}") from error
 
 
-def _supported(mode: RebootMode, version: str) -> RebootMode:
-    """Return the reboot mode to send: `mode`, or POWERCYCLE if `mode` is FORCE and this Talos version is too old for
-    it.
-
-    A power cycle is the most thorough fallback.
-    """
-    found = re.match(r"v?(\d+)\.(\d+)", version)
-    too_old = found is not None and (int(found[1]), int(found[2])) < FORCE_SINCE
+def _supported_mode(mode: RebootMode, version: str) -> RebootMode:
+    """Return the reboot mode to send. If Talos is too old for FORCE, a power cycle is the most thorough fallback."""
+    release = minor(version)
+    too_old = release is not None and release < FORCE_SINCE
     return RebootMode.POWERCYCLE if mode is RebootMode.FORCE and too_old else mode
 
 
-async def _opened(made: Callable[[], Connection], verify: Verify) -> Connection:
+async def _connect(new_connection: Callable[[], Connection], verify: Verify) -> Connection:
     """Connect to a machine in the running event loop. Raises NotConnected."""
-    connection = made()
+    connection = new_connection()
     try:
         await within(connection.limits.machine, _open(connection, verify))
     except BaseException as error:
@@ -162,7 +165,7 @@ async def _open(connection: Connection, verify: Verify) -> None:
     await verify(connection)
 
 
-def _somebody_else(machine: Answer, hostname: str, boot_time: int) -> str:
+def _identity_mismatch(machine: Answer, hostname: str, boot_time: int) -> str:
     return (
         f"{machine.address}: {hostname}, booted at {boot_time}, answers here now, "
         f"expected {machine.hostname}, booted at {machine.boot_time}"
@@ -177,9 +180,9 @@ def run(work: Coroutine[Any, Any, T]) -> T:
 def _runner() -> asyncio.Runner:
     runner = asyncio.Runner()
     # Connection errors already surface as failed calls; asyncio would also print them with a traceback.
-    runner.get_loop().set_exception_handler(_say_nothing)
+    runner.get_loop().set_exception_handler(_ignore_error)
     return runner
 
 
-def _say_nothing(_loop: asyncio.AbstractEventLoop, _context: dict[str, Any]) -> None:
+def _ignore_error(_loop: asyncio.AbstractEventLoop, _context: dict[str, Any]) -> None:
     pass

@@ -1,5 +1,4 @@
-"""A grpclib channel to one Talos machine. It never reconnects, and it waits for the server's HTTP/2 greeting before it
-sends anything.
+"""A grpclib channel to one Talos machine. It never reconnects, and sends nothing before the server's HTTP/2 greeting.
 
 Without reconnects, no request is sent twice, and all responses come from the same machine even if a virtual address
 moves.
@@ -23,12 +22,15 @@ from h2.exceptions import ProtocolError
 
 T = TypeVar("T")
 
-CONNECT, HANDSHAKE, GREETING = "connect", "TLS handshake", "HTTP/2 greeting"
-"""Names of the phases of opening a connection, for error messages."""
+# The phases of opening a connection, as error messages name them.
+CONNECT = "connect"
+HANDSHAKE = "TLS handshake"
+GREETING = "HTTP/2 greeting"
 
 _HEADER = 9
 """Length of the header of an HTTP/2 frame, in bytes (RFC 9113, 4.1)."""
-_SETTINGS, _ACK = 4, 1
+_SETTINGS = 4
+_ACK = 1
 _LONGEST = 16_384
 """The default maximum HTTP/2 frame size in bytes.
 
@@ -65,21 +67,23 @@ class Connection(Channel):
 
     def __init__(self, address: str, port: int, tls: ssl.SSLContext, limits: Limits) -> None:
         super().__init__(address, port, ssl=tls)
-        self.address, self.port, self.limits = address, port, limits
+        self.address = address
+        self.port = port
+        self.limits = limits
         self.doing = CONNECT
         """The current connection phase or API call, for error messages."""
-        self._line = _Line(Handler(), self._config, self._h2_config)
+        self._http2 = _GreetingProtocol(Handler(), self._config, self._h2_config)
         self._opened = False
 
     @property
     def lost(self) -> BaseException | None:
         """The error with which the machine or the network ended the connection, or None."""
-        return self._line.lost
+        return self._http2.lost
 
     @property
     def certificate(self) -> bytes | None:
         """The server's certificate in DER form, verified or not. None until the handshake has finished."""
-        return self._line.certificate
+        return self._http2.certificate
 
     async def open(self) -> None:
         """Connect, complete the TLS handshake and await the server's greeting.
@@ -92,16 +96,16 @@ class Connection(Channel):
         if self._opened:
             raise NotSent("the connection was lost")
         self._opened = True
-        plain = await within(self.limits.connect, _connected(self.address, self.port))
+        plain = await within(self.limits.connect, _connect_socket(self.address, self.port))
         self.doing = HANDSHAKE
-        await within(self.limits.handshake, self._greeted(plain))
-        return self._line
+        await within(self.limits.handshake, self._handshake(plain))
+        return self._http2
 
-    async def _greeted(self, plain: socket.socket) -> None:
+    async def _handshake(self, plain: socket.socket) -> None:
         loop = asyncio.get_running_loop()
-        await loop.create_connection(lambda: self._line, sock=plain, ssl=self._ssl, server_hostname=self.address)
+        await loop.create_connection(lambda: self._http2, sock=plain, ssl=self._ssl, server_hostname=self.address)
         self.doing = GREETING
-        await self._line.greeted
+        await self._http2.greeted
 
     async def __aenter__(self) -> "Connection":
         return self
@@ -109,11 +113,11 @@ class Connection(Channel):
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._line.cut()
+        self._http2.abort()
         self.close()
 
 
-async def _connected(address: str, port: int) -> socket.socket:
+async def _connect_socket(address: str, port: int) -> socket.socket:
     # asyncio sets TCP_NODELAY only if the protocol is named; without it each call waits 40 ms for a delayed ACK.
     plain = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, proto=socket.IPPROTO_TCP)
     try:
@@ -125,13 +129,13 @@ async def _connected(address: str, port: int) -> socket.socket:
     return plain
 
 
-class _Line(H2Protocol):
+class _GreetingProtocol(H2Protocol):
     """grpclib's HTTP/2 protocol, started only after the server's greeting has arrived."""
 
     lost: BaseException | None = None
     certificate: bytes | None = None
     _transport: asyncio.Transport | None = None
-    _early = b""
+    _greeting = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
@@ -142,22 +146,22 @@ class _Line(H2Protocol):
     def data_received(self, data: bytes) -> None:
         try:
             if self.greeted.done():
-                self._take(data)
+                self._process(data)
             else:
-                self._greet(data)
+                self._receive_greeting(data)
         except (NotHttp2, ProtocolError) as error:
             self.lost = error
-            self.cut()
+            self.abort()
 
-    def _greet(self, data: bytes) -> None:
-        self._early += data
-        if greets(self._early):
+    def _receive_greeting(self, data: bytes) -> None:
+        self._greeting += data
+        if greets(self._greeting):
             assert self._transport is not None
             super().connection_made(self._transport)  # sends our own greeting
-            self._take(self._early)
+            self._process(self._greeting)
             self.greeted.set_result(None)
 
-    def _take(self, data: bytes) -> None:
+    def _process(self, data: bytes) -> None:
         """Process received data as grpclib does, but without swallowing ProtocolError."""
         events = self.connection.feed(data)
         self.connection.flush()
@@ -173,7 +177,7 @@ class _Line(H2Protocol):
         else:
             self.greeted.set_exception(self.lost or ConnectionResetError("the connection ended"))
 
-    def cut(self) -> None:
+    def abort(self) -> None:
         if self._transport is not None:
             self._transport.abort()
 
@@ -185,7 +189,11 @@ def greets(data: bytes) -> bool:
     """
     if len(data) < _HEADER:
         return False
-    length, kind, flags, stream = int.from_bytes(data[:3]), data[3], data[4], int.from_bytes(data[5:9])
+    length = int.from_bytes(data[:3])
+    kind = data[3]
+    flags = data[4]
+    stream = int.from_bytes(data[5:9])
+    # A SETTINGS frame belongs to stream 0, and has 6 bytes for each setting (RFC 9113, 6.5).
     if length > _LONGEST or length % 6 or kind != _SETTINGS or flags & _ACK or stream:
         raise NotHttp2(f"not an HTTP/2 server, it begins with {data[:40]!r}")
     return len(data) >= _HEADER + length

@@ -12,10 +12,10 @@ from guards.shared.text import printable
 from guards.talos.connection import HANDSHAKE, Connection, NotHttp2, NotSent
 from guards.talos.methods import Nonsense
 
-_NOT_FOR_US = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
-_NOT_DONE = _NOT_FOR_US | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
-_NOT_THERE = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
-_NOBODY_THERE = frozenset({errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ETIMEDOUT, errno.ECONNABORTED, errno.EPIPE})
+_DENIED = frozenset({Status.PERMISSION_DENIED, Status.UNAUTHENTICATED})
+_REJECTED = _DENIED | {Status.UNIMPLEMENTED, Status.FAILED_PRECONDITION}
+_UNAVAILABLE = frozenset({Status.UNAVAILABLE, Status.DEADLINE_EXCEEDED, Status.CANCELLED})
+_HOST_DOWN = frozenset({errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ETIMEDOUT, errno.ECONNABORTED, errno.EPIPE})
 """Error numbers, besides those of ConnectionError, that mean the machine or the route to it is down."""
 _WRONG_NAME = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and _IP_ADDRESS_MISMATCH."""
@@ -54,7 +54,8 @@ def silent(error: Exception, connection: Connection) -> Unanswered:
 
     Unexpected errors count as BROKEN, because UNREACHABLE can lead to a reboot or deletion of the machine.
     """
-    return unanswered(connection, *_judge(_cause(error, connection.lost), connection.doing))
+    why, seen = _classify(_cause(error, connection.lost), connection.doing)
+    return unanswered(connection, why, seen)
 
 
 def unanswered(connection: Connection, why: NoAnswer, seen: str) -> Unanswered:
@@ -68,33 +69,38 @@ def unanswered(connection: Connection, why: NoAnswer, seen: str) -> Unanswered:
 
 def refused(error: Exception) -> bool:
     """Return whether the machine explicitly rejected the request. A lost request does not count."""
-    return isinstance(error, GRPCError) and error.status in _NOT_DONE
+    return isinstance(error, GRPCError) and error.status in _REJECTED
 
 
 def asks_for_a_certificate(error: Exception) -> bool:
     """Return whether the server closed the connection because it got no client certificate."""
-    return isinstance(error, ssl.SSLError) and "ALERT" in (reason := _reason(error)) and "CERTIFICATE" in reason
+    if not isinstance(error, ssl.SSLError):
+        return False
+    reason = _reason(error)
+    return "ALERT" in reason and "CERTIFICATE" in reason
 
 
 def _cause(error: Exception, lost: BaseException | None) -> BaseException:
     """Return the error that ended the connection, if known. grpclib reports only that the connection is gone."""
-    return lost if lost is not None and isinstance(error, StreamTerminatedError | NotSent) else error
+    if lost is not None and isinstance(error, StreamTerminatedError | NotSent):
+        return lost
+    return error
 
 
-def _judge(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
+def _classify(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
     match error:
         case ssl.SSLCertVerificationError():
-            return _server_certificate(error)
+            return _classify_certificate(error)
         case ssl.SSLEOFError() | ssl.SSLZeroReturnError():
             return NoAnswer.UNREACHABLE, "the connection ended"
         case ssl.SSLError():
-            return _no_tls(_reason(error)) if doing == HANDSHAKE else _alert(_reason(error))
+            return _classify_handshake(_reason(error)) if doing == HANDSHAKE else _classify_alert(_reason(error))
         case GRPCError():
-            return _status(error.status), f"{error.message} ({error.status.name})"
+            return _classify_status(error.status), f"{error.message} ({error.status.name})"
         case OSError() | TimeoutError():
             # asyncio replaces the system's error message with its own
             seen = os.strerror(error.errno) if error.errno else str(error) or type(error).__name__
-            return NoAnswer.UNREACHABLE if _is_of_the_network(error) else NoAnswer.NOT_ASKED, seen
+            return NoAnswer.UNREACHABLE if _is_network_error(error) else NoAnswer.NOT_ASKED, seen
         case StreamTerminatedError():
             return NoAnswer.UNREACHABLE, str(error)
         case Nonsense() | NotHttp2():
@@ -103,23 +109,23 @@ def _judge(error: BaseException, doing: str) -> tuple[NoAnswer, str]:
             return NoAnswer.BROKEN, f"{type(error).__name__}: {error}"
 
 
-def _is_of_the_network(error: OSError) -> bool:
+def _is_network_error(error: OSError) -> bool:
     """Return whether the error was caused by the network or the remote machine, and not locally.
 
     A local error, such as no route for the address family or no free file descriptor, means that the request was never
     sent.
     """
-    return isinstance(error, TimeoutError | ConnectionError) or error.errno in _NOBODY_THERE
+    return isinstance(error, TimeoutError | ConnectionError) or error.errno in _HOST_DOWN
 
 
-def _server_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswer, str]:
+def _classify_certificate(error: ssl.SSLCertVerificationError) -> tuple[NoAnswer, str]:
     seen = f"its certificate: {error.verify_message}"
     if error.verify_code in _WRONG_NAME | _WRONG_TIME:
         return NoAnswer.BROKEN, seen
     return NoAnswer.UNKNOWN_AUTHORITY, f"{seen}: maintenance mode or another cluster's machine"
 
 
-def _no_tls(reason: str) -> tuple[NoAnswer, str]:
+def _classify_handshake(reason: str) -> tuple[NoAnswer, str]:
     """Classify a TLS error during the handshake, before the server is verified as a machine of this cluster."""
     if "ALERT" not in reason:
         return NoAnswer.FOREIGN, f"a server that does not speak TLS ({reason})"
@@ -128,7 +134,7 @@ def _no_tls(reason: str) -> tuple[NoAnswer, str]:
     return NoAnswer.BROKEN, f"it ends the handshake ({reason})"
 
 
-def _alert(reason: str) -> tuple[NoAnswer, str]:
+def _classify_alert(reason: str) -> tuple[NoAnswer, str]:
     """Classify a TLS error that occurs after the handshake.
 
     The server is by then known to be a machine of this cluster.
@@ -143,7 +149,7 @@ def _reason(error: ssl.SSLError) -> str:
     return error.reason or str(error)
 
 
-def _status(status: Status) -> NoAnswer:
-    if status in _NOT_FOR_US:
+def _classify_status(status: Status) -> NoAnswer:
+    if status in _DENIED:
         return NoAnswer.DENIED
-    return NoAnswer.UNREACHABLE if status in _NOT_THERE else NoAnswer.BROKEN
+    return NoAnswer.UNREACHABLE if status in _UNAVAILABLE else NoAnswer.BROKEN

@@ -50,7 +50,7 @@ async def about_itself(connection: Connection) -> Answer:
     return Answer(connection.address, hostname, version, boot_time, up_for, stage, ready)
 
 
-async def who(connection: Connection) -> tuple[str, int]:
+async def hostname_and_boot_time(connection: Connection) -> tuple[str, int]:
     """Return the machine's hostname and boot time, which together identify one boot of one machine.
 
     Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
@@ -61,12 +61,16 @@ async def who(connection: Connection) -> tuple[str, int]:
 
 
 async def installation(connection: Connection) -> Installation:
-    """Query which host, installation and boot answer on this connection. Raises as `who` does."""
+    """Query which host, installation and boot answer on this connection.
+
+    Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
+    """
     uuid = SystemInformationSpec.FromString(await _spec(connection, SYSTEM_INFORMATION)).uuid
     node_id = IdentitySpec.FromString(await _spec(connection, IDENTITY)).node_id
     version = await _version(connection)
     boot_time, _ = await _boot(connection)
-    uuid, node_id = printable(_given("UUID", uuid), 64), printable(_given("node identity", node_id), 128)
+    uuid = printable(_required("UUID", uuid), 64)
+    node_id = printable(_required("node identity", node_id), 128)
     return Installation(connection.address, uuid, node_id, version, boot_time)
 
 
@@ -75,27 +79,32 @@ async def about_etcd(connection: Connection) -> EtcdView:
 
     Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
     """
-    status = _one((await ETCD_STATUS(connection, Empty())).messages).member_status
-    _given("member id", status.member_id)
-    alarms = _one((await ETCD_ALARM_LIST(connection, Empty())).messages).member_alarms
+    status_reply = await ETCD_STATUS(connection, Empty())
+    status = _only_message(status_reply.messages).member_status
+    _required("member id", status.member_id)
+    alarm_reply = await ETCD_ALARM_LIST(connection, Empty())
+    alarms = _only_message(alarm_reply.messages).member_alarms
     # Without query_local, Talos asks whichever member responds first, so all members would seem to agree.
-    members = _one((await ETCD_MEMBER_LIST(connection, EtcdMemberListRequest(query_local=True))).messages).members
+    member_reply = await ETCD_MEMBER_LIST(connection, EtcdMemberListRequest(query_local=True))
+    members = _only_message(member_reply.messages).members
     return EtcdView(
         member_id=status.member_id,
         leader=status.leader,
         learner=status.is_learner,
         errors=tuple(printable(error, 200) for error in status.errors),
-        alarms=tuple(f"{_alarm(each)} of member {each.member_id:x}" for each in alarms),
+        alarms=tuple(f"{_alarm(alarm)} of member {alarm.member_id:x}" for alarm in alarms),
         members=_members(members),
     )
 
 
 async def _hostname(connection: Connection) -> str:
-    return printable(_given("host name", _one((await HOSTNAME(connection, Empty())).messages).hostname), 253)
+    reply = await HOSTNAME(connection, Empty())
+    return printable(_required("host name", _only_message(reply.messages).hostname), 253)
 
 
 async def _version(connection: Connection) -> str:
-    return printable(_given("version", _one((await VERSION(connection, Empty())).messages).version.tag), 60)
+    reply = await VERSION(connection, Empty())
+    return printable(_required("version", _only_message(reply.messages).version.tag), 60)
 
 
 async def _spec(connection: Connection, request: GetRequest) -> bytes:
@@ -111,17 +120,15 @@ async def _boot(connection: Connection) -> tuple[int, timedelta]:
     The uptime is the sum of all CPU time counters, divided by the number of CPUs. These counters cover every second
     since boot and do not depend on the clock, so setting the clock does not change the uptime.
     """
-    stat = _one((await SYSTEM_STAT(connection, Empty())).messages)
+    reply = await SYSTEM_STAT(connection, Empty())
+    stat = _only_message(reply.messages)
     if stat.boot_time >= LATEST_BOOT:
         raise Nonsense(f"boot time {stat.boot_time}")
-    spent = sum(float(getattr(stat.cpu_total, field.name)) for field in CPUStat.DESCRIPTOR.fields)
-    return _given("boot time", stat.boot_time), timedelta(
-        seconds=_given("time of processors", spent) / _count(stat.cpu)
-    )
-
-
-def _count(processors: Sequence[CPUStat]) -> int:
-    return _given("processors", len(processors))
+    boot_time = _required("boot time", stat.boot_time)
+    counters = [float(getattr(stat.cpu_total, field.name)) for field in CPUStat.DESCRIPTOR.fields]
+    cpu_seconds = _required("time of processors", sum(counters))
+    processors = _required("processors", len(stat.cpu))
+    return boot_time, timedelta(seconds=cpu_seconds / processors)
 
 
 async def _status(connection: Connection) -> tuple[str, bool]:
@@ -129,10 +136,11 @@ async def _status(connection: Connection) -> tuple[str, bool]:
 
     Talos's ready flag alone is not enough: it is always true in stages other than booting and running.
     """
-    found = MachineStatusSpec.FromString(await _spec(connection, MACHINE_STATUS))
-    known = found.stage in MachineStatusSpec.Stage.values()
-    stage = MachineStatusSpec.Stage.Name(found.stage).lower().replace("_", " ") if known else "unknown"
-    return stage, found.status.ready and found.stage == MachineStatusSpec.Stage.RUNNING
+    spec = MachineStatusSpec.FromString(await _spec(connection, MACHINE_STATUS))
+    stage = "unknown"
+    if spec.stage in MachineStatusSpec.Stage.values():
+        stage = MachineStatusSpec.Stage.Name(spec.stage).lower().replace("_", " ")
+    return stage, spec.status.ready and spec.stage == MachineStatusSpec.Stage.RUNNING
 
 
 def _members(rows: Sequence[EtcdMember]) -> tuple[Member, ...]:
@@ -152,14 +160,14 @@ def _alarm(row: EtcdMemberAlarm) -> str:
     return EtcdMemberAlarm.AlarmType.Name(row.alarm) if known else f"alarm {row.alarm}"
 
 
-def _one(messages: Sequence[T]) -> T:
+def _only_message(messages: Sequence[T]) -> T:
     if len(messages) != 1:
         raise Nonsense(f"{len(messages)} messages instead of one")
     return messages[0]
 
 
-def _given(what: str, value: T) -> T:
+def _required(name: str, value: T) -> T:
     """Return `value`, or raise Nonsense if it is zero or empty, which means that the field was not sent."""
     if not value:
-        raise Nonsense(f"no {what}")
+        raise Nonsense(f"no {name}")
     return value

@@ -19,8 +19,9 @@ After a timeout, the step looks for talosctl again the next time that it evaluat
 
 
 def delivered(program: Path, stop: threading.Event, patience: float = PATIENCE) -> Callable[[], Path]:
-    """Return a function that waits until the sidecar has copied talosctl to `program`, and raises Unavailable after
-    `patience` seconds.
+    """Return a function that waits until the sidecar has copied talosctl to `program`.
+
+    That function raises Unavailable after `patience` seconds.
     """
     deadline = time.monotonic() + patience
 

@@ -27,21 +27,21 @@ class Login:
 
     credential: Credential
     tls: ssl.SSLContext
-    """TLS context that presents the client certificate, and accepts only a server certificate that this cluster's Talos
-    CA issued for the dialed address.
-    """
+    """Presents the client certificate, and accepts only what this cluster's CA issued for the dialed address."""
 
 
 def load(path: Path, now: datetime) -> Login:
     """Read and validate a talosconfig file. Raises NoCredential or BadCredential."""
-    return judged(path, _text(path), now)
+    return judged(path, _read(path), now)
 
 
 def judged(path: Path, content: bytes, now: datetime) -> Login:
     """Validate the content of a talosconfig. `path` is used only in messages. Raises BadCredential."""
     context = _context(path, content)
-    ca, crt, key = (_pem(path, context, name) for name in ("ca", "crt", "key"))
-    return Login(_judge(path, crt, now), _tls(path, ca, crt, key))
+    ca = _pem(path, context, "ca")
+    crt = _pem(path, context, "crt")
+    key = _pem(path, context, "key")
+    return Login(_validate_certificate(path, crt, now), _tls(path, ca, crt, key))
 
 
 def client_certificate(content: bytes) -> bytes:
@@ -50,38 +50,39 @@ def client_certificate(content: bytes) -> bytes:
     return _pem(path, _context(path, content), "crt")
 
 
-def _bad(path: Path, seen: str, expected: str) -> BadCredential:
-    return BadCredential(f"{path}: {seen}, expected {expected}", _renew(path))
+def _invalid(path: Path, seen: str, expected: str) -> BadCredential:
+    return BadCredential(f"{path}: {seen}, expected {expected}", _renewal_advice(path))
 
 
-def _renew(path: Path) -> str:
+def _renewal_advice(path: Path) -> str:
     return (
         f"talosctl config new --roles=os:operator --crt-ttl=720h {path.name}; then put this file "
         f"under the key {path.name} into the Secret that is mounted at {path.parent}"
     )
 
 
-def _text(path: Path) -> bytes:
+def _read(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except FileNotFoundError as error:
         raise NoCredential(
-            f"{path}: no such file, expected a talosconfig: remediation is disabled. Next: {_renew(path)}"
+            f"{path}: no such file, expected a talosconfig: remediation is disabled. Next: {_renewal_advice(path)}"
         ) from error
     except OSError as error:
-        raise _bad(path, f"not readable ({error.strerror})", "a talosconfig") from error
+        raise _invalid(path, f"not readable ({error.strerror})", "a talosconfig") from error
 
 
 def _context(path: Path, text: bytes) -> Mapping[str, object]:
     """Parse the talosconfig and return its current context."""
     document = _yaml(text)
     if not isinstance(document, dict):
-        raise _bad(path, "not a YAML mapping", "a talosconfig")
-    name, contexts = document.get("context"), document.get("contexts")
-    found = contexts.get(name) if isinstance(contexts, dict) and isinstance(name, str) else None
-    if not isinstance(found, dict):
-        raise _bad(path, "`context` names none of its `contexts`", "a talosconfig with a current context")
-    return found
+        raise _invalid(path, "not a YAML mapping", "a talosconfig")
+    name = document.get("context")
+    contexts = document.get("contexts")
+    context = contexts.get(name) if isinstance(contexts, dict) and isinstance(name, str) else None
+    if not isinstance(context, dict):
+        raise _invalid(path, "`context` names none of its `contexts`", "a talosconfig with a current context")
+    return context
 
 
 def _yaml(text: bytes) -> object:
@@ -95,41 +96,43 @@ def _pem(path: Path, context: Mapping[str, object], name: str) -> bytes:
     """Return the context's base64 field `name`, decoded to PEM text."""
     value = context.get(name)
     if not value:
-        raise _bad(path, f"its context has no `{name}`", "`ca`, `crt` and `key`")
+        raise _invalid(path, f"its context has no `{name}`", "`ca`, `crt` and `key`")
     with suppress(ValueError):
         pem = base64.b64decode(str(value), validate=True)
         if b"-----BEGIN " in pem:
             return pem
-    raise _bad(path, f"`{name}` of its context is not PEM text", "base64 of PEM text")
+    raise _invalid(path, f"`{name}` of its context is not PEM text", "base64 of PEM text")
 
 
-def _judge(path: Path, crt: bytes, now: datetime) -> Credential:
+def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
     """Validate the client certificate, and return its roles and expiry."""
     try:
         certificate = from_pem(crt)
     except ValueError as error:
-        raise _bad(path, "`crt` of its context is not a certificate", "a client certificate") from error
-    begin, end, roles = certificate.begin, certificate.end, values(certificate.subject, "O")
-    if not begin <= now < end:
-        seen = f"its client certificate is valid from {begin:%FT%TZ} to {end:%FT%TZ}"
-        raise _bad(path, seen, f"one that is valid now, {now:%FT%TZ}")
+        raise _invalid(path, "`crt` of its context is not a certificate", "a client certificate") from error
+    if not certificate.begin <= now < certificate.end:
+        seen = f"its client certificate is valid from {certificate.begin:%FT%TZ} to {certificate.end:%FT%TZ}"
+        raise _invalid(path, seen, f"one that is valid now, {now:%FT%TZ}")
+    roles = values(certificate.subject, "O")
     if not roles:
-        raise _bad(path, "its client certificate has no Organization, and so no role", "the role os:operator")
-    return Credential(tuple(printable(each, 60) for each in roles), end)
+        raise _invalid(path, "its client certificate has no Organization, and so no role", "the role os:operator")
+    return Credential(tuple(printable(role, 60) for role in roles), certificate.end)
 
 
 def _tls(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3  # Talos supports no older version
     context.set_alpn_protocols(["h2"])
-    if not _trusts(context, ca):
-        raise _bad(path, "`ca` of its context is not a certificate", "the Talos authority of the cluster")
-    if not _presents(context, crt, key):
-        raise _bad(path, "`key` of its context does not match `crt`", "the unencrypted private key of the certificate")
+    if not _load_authority(context, ca):
+        raise _invalid(path, "`ca` of its context is not a certificate", "the Talos authority of the cluster")
+    if not _load_key_pair(context, crt, key):
+        raise _invalid(
+            path, "`key` of its context does not match `crt`", "the unencrypted private key of the certificate"
+        )
     return context
 
 
-def _trusts(context: ssl.SSLContext, ca: bytes) -> bool:
+def _load_authority(context: ssl.SSLContext, ca: bytes) -> bool:
     try:
         context.load_verify_locations(cadata=ca.decode("ascii"))
     except (ssl.SSLError, ValueError):
@@ -137,12 +140,11 @@ def _trusts(context: ssl.SSLContext, ca: bytes) -> bool:
     return True
 
 
-def _presents(context: ssl.SSLContext, crt: bytes, key: bytes) -> bool:
+def _load_key_pair(context: ssl.SSLContext, crt: bytes, key: bytes) -> bool:
     # Talos labels its keys "ED25519 PRIVATE KEY", which OpenSSL does not know; what is inside is plain PKCS#8.
     pair = crt + b"\n" + key.replace(b" ED25519 PRIVATE KEY-", b" PRIVATE KEY-")
-    with (
-        tempfile.NamedTemporaryFile() as file
-    ):  # ssl loads keys only from files; this one has mode 0600 and is deleted at once
+    # ssl loads keys only from files. This one has mode 0600 and is deleted at once.
+    with tempfile.NamedTemporaryFile() as file:
         file.write(pair)
         file.flush()
         try:

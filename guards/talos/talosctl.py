@@ -1,6 +1,4 @@
-"""Offline validation of Talos config patches: `talosctl` applies them to a throwaway machine configuration in a
-temporary folder.
-"""
+"""Validate Talos config patches offline: `talosctl` applies them to a throwaway machine configuration."""
 
 import os
 import re
@@ -64,16 +62,17 @@ class Talosctl:
     """
 
     def __init__(self, program: str, folder: Path) -> None:
-        self._program, self._folder = program, folder
+        self._program = program
+        self._folder = folder
         self._files: dict[Base, str] = {}
         self._results: dict[tuple[Base, tuple[str, ...]], str] = {}
 
     @cached_property
     def version(self) -> str:
-        found = re.search(r"v\d+\.\d+\S*", self._must("version", "--client", "--short"))
-        if not found:
+        match = re.search(r"v\d+\.\d+\S*", self._check_output("version", "--client", "--short"))
+        if not match:
             raise Unavailable(f"{self._program} printed no version")
-        return found[0]
+        return match[0]
 
     def rejection_of(self, base: Base, patches: Sequence[str]) -> Rejection | None:
         """Return why Talos rejects this configuration with these patches, or None."""
@@ -82,6 +81,7 @@ class Talosctl:
             return None
         if self._error(replace(base, data=""), ()):
             raise Unavailable(f"talosctl {self.version} rejects a configuration that it generated; use another version")
+        # Drop patches from the end until the error changes. The last one dropped has caused it.
         culprit = len(patches) - 1
         while culprit >= 0 and self._error(base, patches[:culprit]) == message:
             culprit -= 1
@@ -104,32 +104,37 @@ class Talosctl:
 
     def _generate(self, base: Base, name: str) -> None:
         if not (self._folder / "secrets.yaml").exists():  # v1.5 has no RSA key, which takes a second to generate
-            self._must("gen", "secrets", "--talos-version", "v1.5", "--output-file", "secrets.yaml")
-        self._must(
-            *("gen", "config", "validation", "https://127.0.0.1:6443", "--with-secrets", "secrets.yaml"),
-            *("--talos-version", base.talos_version, "--output-types", base.machine_type, "--output", name),
-            *("--with-docs=false", "--with-examples=false"),
-            *("--install-disk=", "--install-image="),  # the bootstrap provider generates neither
-            *([f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}"] if base.kubernetes_version else []),
-        )
+            self._check_output("gen", "secrets", "--talos-version", "v1.5", "--output-file", "secrets.yaml")
+        flags = ["--with-secrets", "secrets.yaml", "--talos-version", base.talos_version]
+        flags += ["--output-types", base.machine_type, "--output", name]
+        flags += ["--with-docs=false", "--with-examples=false"]
+        flags += ["--install-disk=", "--install-image="]  # the bootstrap provider generates neither
+        if base.kubernetes_version:
+            flags.append(f"--kubernetes-version={base.kubernetes_version.removeprefix('v')}")
+        self._check_output("gen", "config", "validation", "https://127.0.0.1:6443", *flags)
 
     def _error(self, base: Base, patches: Sequence[str]) -> str:
+        """Return talosctl's error for the patched configuration, or "" if it is valid. Results are cached."""
         key = base, tuple(patches)
         if key not in self._results:
-            for number, text in enumerate(patches):
-                self._write(f"patch-{number}.yaml", text)
-            flags = [f"--patch=@patch-{number}.yaml" for number in range(len(patches))]
-            done = self._run("machineconfig", "patch", self._file(base), *flags, "--output", "patched.yaml")
-            if done.returncode == 0:
-                mode = "metal" if base.installs else "cloud"
-                done = self._run("validate", "--mode", mode, "--config", "patched.yaml")
-            if done.returncode not in (0, 1) or _FILE_ERROR.match(done.stderr):  # its output can quote a patch
-                raise Unavailable(
-                    f"talosctl ended with code {done.returncode} and no verdict; check its memory and temporary "
-                    "folder, or use another version"
-                )
-            self._results[key] = _without_the_disk(_failure(done)) if done.returncode else ""
+            self._results[key] = self._patch_and_validate(base, patches)
         return self._results[key]
+
+    def _patch_and_validate(self, base: Base, patches: Sequence[str]) -> str:
+        flags = []
+        for number, text in enumerate(patches):
+            self._write(f"patch-{number}.yaml", text)
+            flags.append(f"--patch=@patch-{number}.yaml")
+        process = self._run("machineconfig", "patch", self._file(base), *flags, "--output", "patched.yaml")
+        if process.returncode == 0:
+            mode = "metal" if base.installs else "cloud"
+            process = self._run("validate", "--mode", mode, "--config", "patched.yaml")
+        if process.returncode not in (0, 1) or _FILE_ERROR.match(process.stderr):  # its output can quote a patch
+            raise Unavailable(
+                f"talosctl ended with code {process.returncode} and no verdict; check its memory and temporary "
+                "folder, or use another version"
+            )
+        return _without_disk_errors(_failure(process)) if process.returncode else ""
 
     def _write(self, name: str, text: str) -> None:
         try:
@@ -137,11 +142,11 @@ class Talosctl:
         except OSError as error:
             raise Unavailable(f"the files for talosctl cannot be written ({error.strerror})") from error
 
-    def _must(self, *arguments: str) -> str:
-        done = self._run(*arguments)
-        if done.returncode:
-            raise Unavailable(f"talosctl {' '.join(arguments[:2])} failed: {printable(_failure(done), 200)}")
-        return done.stdout
+    def _check_output(self, *arguments: str) -> str:
+        process = self._run(*arguments)
+        if process.returncode:
+            raise Unavailable(f"talosctl {' '.join(arguments[:2])} failed: {printable(_failure(process), 200)}")
+        return process.stdout
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         without_credentials = {"HOME": str(self._folder), "TALOSCONFIG": str(self._folder / "talosconfig")}
@@ -163,11 +168,11 @@ class Talosctl:
             raise Unavailable(f"{self._program} cannot be run ({error.strerror})") from error
 
 
-def _failure(done: subprocess.CompletedProcess[str]) -> str:
-    return done.stderr.strip() or done.stdout.strip() or f"exit code {done.returncode}"
+def _failure(process: subprocess.CompletedProcess[str]) -> str:
+    return process.stderr.strip() or process.stdout.strip() or f"exit code {process.returncode}"
 
 
-def _without_the_disk(message: str) -> str:
+def _without_disk_errors(message: str) -> str:
     """Return the errors other than a missing install disk, without the headings that count them."""
     if not _HEADING.match(message.partition("\n")[0]):
         return message

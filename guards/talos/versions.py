@@ -7,5 +7,5 @@ Minor = tuple[int, int]
 
 def minor(version: str) -> Minor | None:
     """Return the major and minor number of a version; None if it does not begin with them."""
-    found = re.match(r"v?(\d{1,9})\.(\d{1,9})", version)
-    return (int(found[1]), int(found[2])) if found else None
+    match = re.match(r"v?(\d{1,9})\.(\d{1,9})", version)
+    return (int(match[1]), int(match[2])) if match else None

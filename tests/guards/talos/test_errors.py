@@ -10,7 +10,7 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError, StreamTerminatedError
 
 from guards.core.evidence import NoAnswer
-from guards.talos.authority import _judge
+from guards.talos.authority import _classify
 from guards.talos.connection import GREETING, HANDSHAKE, NotHttp2, NotSent
 from guards.talos.methods import Nonsense
 from guards.talos.no_answer import asks_for_a_certificate, refused, silent
@@ -131,4 +131,4 @@ def test_client_certificate_request_is_recognized_only_by_the_tls_alert_certific
 def test_reason_for_a_tls_failure_stays_unknown_if_the_servers_certificate_cannot_be_parsed(
     certificate: bytes | None,
 ) -> None:
-    assert _judge(certificate, wants=False) is None
+    assert _classify(certificate, asks_for_ours=False) is None

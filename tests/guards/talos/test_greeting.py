@@ -7,7 +7,7 @@ import ssl
 import pytest
 
 from guards.talos.client import _runner
-from guards.talos.connection import Connection, Limits, NotHttp2, _connected, greets, within
+from guards.talos.connection import Connection, Limits, NotHttp2, _connect_socket, greets, within
 
 SETTINGS = bytes.fromhex("00000c 04 00 00000000 f0f000000001 000300000064")
 """A SETTINGS frame with two settings: an unknown one, and the maximum number of concurrent streams."""
@@ -80,14 +80,14 @@ def test_socket_is_non_blocking_and_matches_the_ip_version_of_its_address() -> N
     """
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = server.getsockname()[1]
-        asyncio.run(_connected("127.0.0.1", port), debug=True).close()
+        asyncio.run(_connect_socket("127.0.0.1", port), debug=True).close()
     (error,) = asyncio.run(_refused("::1", port))
     assert isinstance(error, OSError)
     assert not isinstance(error, socket.gaierror), "whether there is IPv6 here or not, the address fits"
 
 
 async def _refused(address: str, port: int) -> tuple[socket.socket | BaseException]:
-    return await asyncio.gather(_connected(address, port), return_exceptions=True)
+    return await asyncio.gather(_connect_socket(address, port), return_exceptions=True)
 
 
 @pytest.mark.thorough

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from guards.core.evidence import NoAnswer
-from guards.talos.authority import _judge, _unverified
+from guards.talos.authority import _classify, _unverified_context
 from guards.talos.talosconfig import judged
 from tests.support.talos.apid import context
 from tests.support.talos.certificates import NAME, ROLE, certificate, name
@@ -54,7 +54,7 @@ def test_handshake_fails_for_certificate_of_other_address_or_authority(other: st
 
 
 def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> None:
-    us, it = shaken(_unverified(), context(Authority().machine("127.0.0.2"), None))
+    us, it = shaken(_unverified_context(), context(Authority().machine("127.0.0.2"), None))
     assert (us.selected_alpn_protocol(), us.version()) == ("h2", "TLSv1.3")
     assert us.getpeercert(binary_form=True)
     assert it.getpeercert(binary_form=True) is None
@@ -62,7 +62,7 @@ def test_client_sends_no_certificate_when_it_inspects_an_unverified_server() -> 
 
 def test_error_for_a_server_outside_the_cluster_names_the_full_issuer_of_its_certificate() -> None:
     issuer = name(x509.NameAttribute(ROLE, "Example Inc."), x509.NameAttribute(NAME, "web"))
-    found = _judge(certificate(name(), issuer).public_bytes(Encoding.DER), wants=True)
+    found = _classify(certificate(name(), issuer).public_bytes(Encoding.DER), asks_for_ours=True)
     assert found == (NoAnswer.FOREIGN, SERVER.replace("Inc.", "Inc.,CN=web"))
 
 
@@ -87,4 +87,4 @@ def test_tls_handshake_tells_a_machine_in_maintenance_mode_from_a_server_outside
     issuer: str, name: str, wants: bool | None, found: tuple[NoAnswer, str] | None
 ) -> None:
     pem = Authority(name=issuer).machine(HOME, end=NOW + timedelta(days=1), name=name).crt
-    assert _judge(ssl.PEM_cert_to_DER_cert(pem.decode()), wants) == found
+    assert _classify(ssl.PEM_cert_to_DER_cert(pem.decode()), wants) == found

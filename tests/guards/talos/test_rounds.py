@@ -14,7 +14,7 @@ import pytest
 
 from guards.core.evidence import NoAnswer, Unanswered
 from guards.talos.connection import Limits
-from guards.talos.rounds import _heard, _looked_at, _together, ask_all
+from guards.talos.rounds import _diagnose, _merge_failures, _result_or_failure, ask_all
 from tests.guards.talos.conftest import target
 
 HOME = "127.0.0.1"
@@ -64,7 +64,9 @@ def test_per_machine_timeout_aborts_both_a_hanging_talos_call_and_a_hanging_cert
 
     async def both() -> tuple[object, object]:
         until = asyncio.get_running_loop().time() + 0.1
-        return await asyncio.gather(_heard(asked, until, asyncio.sleep(60)), _looked_at(connection, until, first))
+        return await asyncio.gather(
+            _result_or_failure(asked, until, asyncio.sleep(60)), _diagnose(connection, until, first)
+        )
 
     answer, looked = asyncio.run(asyncio.wait_for(both(), 20))
     assert isinstance(answer, Unanswered)
@@ -74,28 +76,29 @@ def test_per_machine_timeout_aborts_both_a_hanging_talos_call_and_a_hanging_cert
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    ("why", "looked_at"), [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)]
+    ("why", "inspect_certificate"),
+    [(NoAnswer.UNKNOWN_AUTHORITY, True), (NoAnswer.UNREACHABLE, False), (NoAnswer.DENIED, False)],
 )
 def test_client_opens_a_second_connection_to_inspect_the_certificate_only_after_an_unknown_ca_error(
-    why: NoAnswer, looked_at: bool, silent: socket.socket, port: int
+    why: NoAnswer, inspect_certificate: bool, silent: socket.socket, port: int
 ) -> None:
     connection: Any = SimpleNamespace(address=HOME, port=port, limits=LONG)
 
     async def poll() -> None:
-        await _looked_at(connection, asyncio.get_running_loop().time() + 0.2, Unanswered(why, "first"))
+        await _diagnose(connection, asyncio.get_running_loop().time() + 0.2, Unanswered(why, "first"))
 
     asyncio.run(poll())
     try:
         silent.accept()[0].close()
     except BlockingIOError:
-        assert not looked_at
+        assert not inspect_certificate
     else:
-        assert looked_at
+        assert inspect_certificate
 
 
 def test_most_informative_error_is_chosen_when_each_address_of_a_machine_gives_a_different_error() -> None:
     told = ("DENIED", "UNKNOWN_AUTHORITY", "BROKEN", "UNREACHABLE", "NOT_ASKED", "FOREIGN")
     silences = [Unanswered(NoAnswer[name], name) for name in told]
     while silences:
-        assert _together(silences[::-1]) == Unanswered(silences[0].why, "; ".join(each.text for each in silences))
+        assert _merge_failures(silences[::-1]) == Unanswered(silences[0].why, "; ".join(each.text for each in silences))
         silences.pop(0)

@@ -11,8 +11,8 @@ BUGS = (
     Bug(
         "t-open-without-greeting",
         CONNECTION,
-        "            self._take(self._early)\n            self.greeted.set_result(None)\n",
-        "            self._take(self._early)\n        if not self.greeted.done():\n            self.greeted.set_result(None)\n",
+        "            self.greeted.set_result(None)\n",
+        "        if not self.greeted.done():\n            self.greeted.set_result(None)\n",
         STRANGERS + "machine_that_never_completes_http2_greeting_is_unreachable",
     ),
     Bug(
@@ -46,8 +46,8 @@ BUGS = (
     Bug(
         "t-endless-greeting",
         CONNECTION,
-        "await within(self.limits.handshake, self._greeted(plain))",
-        "await self._greeted(plain)",
+        "await within(self.limits.handshake, self._handshake(plain))",
+        "await self._handshake(plain)",
         STRANGERS + "machine_that_never_completes_http2_greeting_is_unreachable",
     ),
     Bug(
@@ -67,11 +67,8 @@ BUGS = (
     Bug(
         "t-stranger-takes-the-time",
         BACKSTOP_KNOBS,
-        "        tasks = [asyncio.create_task(self._at(each, until)) for each in filter(is_ip, self.target.addresses)]\n",
-        "        tasks = []\n"
-        "        for each in filter(is_ip, self.target.addresses):\n"
-        "            tasks.append(asyncio.create_task(self._at(each, until)))\n"
-        "            await asyncio.wait(tasks)\n",
+        "        tasks = [asyncio.create_task(self._ask_at(address, deadline)) for address in addresses]\n",
+        "        tasks = []\n        for address in addresses:\n            tasks.append(asyncio.create_task(self._ask_at(address, deadline)))\n            await asyncio.wait(tasks)\n",
         STRANGERS + "machine_is_reached_at_its_second_address_if_a_server_at_the_first_address_hangs",
     ),
     Bug(
@@ -84,8 +81,8 @@ BUGS = (
     Bug(
         "t-anybody-may-refuse-us",
         SILENCE,
-        "return _no_tls(_reason(error)) if doing == HANDSHAKE else _alert(_reason(error))",
-        "return _alert(_reason(error))",
+        "if doing == HANDSHAKE else",
+        "if False else",
         STRANGERS + "tls_alert_from_an_unverified_server_counts_as_an_invalid_response_not_as_access_denied",
     ),
     Bug(
@@ -98,15 +95,15 @@ BUGS = (
     Bug(
         "t-all-of-talos-is-maintenance",
         AUTHORITY,
-        "of_talos and wants is False",
-        "issuer == TALOS",
+        "issued_by_talos and asks_for_ours is False",
+        "issued_by_talos",
         STRANGERS + "server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details[cluster]",
     ),
     Bug(
         "t-all-that-asks-for-nothing-is-maintenance",
         AUTHORITY,
-        "of_talos and wants is False",
-        "wants is False",
+        "issued_by_talos and asks_for_ours is False",
+        "asks_for_ours is False",
         STRANGERS + "server_other_than_a_talos_machine_of_this_cluster_is_reported_as_foreign_with_details[web-2]",
     ),
     Bug(
@@ -119,22 +116,22 @@ BUGS = (
     Bug(
         "t-any-authority",
         "guards/talos/talosconfig.py",
-        "    if not _trusts(context, ca):\n",
-        "    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE\n    if not _trusts(context, ca):\n",
+        "    if not _load_authority(context, ca):\n",
+        "    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE\n    if not _load_authority(context, ca):\n",
         STRANGERS + "no_request_is_sent_to_a_server_of_an_unknown_authority[False]",
     ),
     Bug(
         "t-reboots-whoever-is-there",
         CLIENT,
-        "if found != (machine.hostname, machine.boot_time):",
+        "if identity != (machine.hostname, machine.boot_time):",
         "if False:",
         REBOOT + "reboot_is_not_sent_if_hostname_or_boot_time_changed[cp-2]",
     ),
     Bug(
         "t-reboots-any-boot",
         CLIENT,
-        "if found != (machine.hostname, machine.boot_time):",
-        "if found[0] != machine.hostname:",
+        "if identity != (machine.hostname, machine.boot_time):",
+        "if identity[0] != machine.hostname:",
         REBOOT + "reboot_is_not_sent_if_hostname_or_boot_time_changed[rebooted]",
     ),
 )
