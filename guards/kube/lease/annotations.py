@@ -22,9 +22,12 @@ from guards.kube.fields import annotation, describe, mapping
 from guards.kube.ports import Object
 
 PREFIX = "capi-rollout/"
-BUDGET, INTENT, OUTCOME, PROGRESS, PACE, LAST_COPIES = (
-    PREFIX + name for name in ("budget", "intent", "outcome", "progress", "pace", "last-copies")
-)
+BUDGET = f"{PREFIX}budget"
+INTENT = f"{PREFIX}intent"
+OUTCOME = f"{PREFIX}outcome"
+PROGRESS = f"{PREFIX}progress"
+PACE = f"{PREFIX}pace"
+LAST_COPIES = f"{PREFIX}last-copies"
 REQUEST = f"{PREFIX}request"
 
 LIMIT = 64 * 1024
@@ -45,41 +48,40 @@ A notification whose ID was dropped may be sent again.
 
 
 @cache
-def _adapter(what: Any) -> TypeAdapter[Any]:
-    return TypeAdapter(what)
+def _adapter(schema: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(schema)
 
 
-def annotations(ledger: LeaseState) -> dict[str, str | None]:
-    """Return the Lease annotations that store this state. Their total size stays within LIMIT, however large the
-    cluster is.
+def annotations(lease_state: LeaseState) -> dict[str, str | None]:
+    """Return the Lease annotations that store this state, within LIMIT however large the cluster is.
 
     A value of None means that the annotation must be removed.
     """
-    found = _annotations(ledger)
-    if _size(found) > LIMIT and ledger.progress is not None:
-        found = _annotations(replace(ledger, progress=without_details(ledger.progress)))
-    paces = {PACE: _dump(dict[str, Pace], ledger.paces) if ledger.paces else None}
-    return found | (
-        paces if _size(found | paces) <= LIMIT else {PACE: None}
-    )  # the estimates are dropped first, so they never displace other state
+    values = _essential_annotations(lease_state)
+    if _size(values) > LIMIT and lease_state.progress is not None:
+        values = _essential_annotations(replace(lease_state, progress=without_details(lease_state.progress)))
+    values[PACE] = _dump(dict[str, Pace], lease_state.paces) if lease_state.paces else None
+    if _size(values) > LIMIT:
+        values[PACE] = None  # the estimates never displace other state
+    return values
 
 
-def fits(ledger: LeaseState) -> bool:
+def fits(lease_state: LeaseState) -> bool:
     """Return whether the whole state fits within the size limit for the Lease's annotations.
 
     If it does not, the run's progress is stored without the details of each machine.
     """
-    return _size(_annotations(ledger)) <= LIMIT
+    return _size(_essential_annotations(lease_state)) <= LIMIT
 
 
-def without_details(memory: RunState) -> RunState:
+def without_details(run_state: RunState) -> RunState:
     """Return the run state without its per-machine details, so that it fits into the Lease.
 
     A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
     machines were healthy before an outage, so unreachable machines count against the unavailability budget.
     """
     return replace(
-        memory,
+        run_state,
         forgetful=True,
         unavailable=frozenset(),
         good_at=None,
@@ -87,55 +89,56 @@ def without_details(memory: RunState) -> RunState:
         down_since={},
         downtimes={},
         down_before=frozenset(),
-        freed_hosts={server: replace(host, serving=None) for server, host in memory.freed_hosts.items()},
+        freed_hosts={server: replace(host, serving=None) for server, host in run_state.freed_hosts.items()},
         silent_since={},
         pinned={},
         attempts={},
         sizes={},
         arriving=frozenset(),
-        waits=memory.waits[:1],
-        told=dict(list(memory.told.items())[-TOLD_KEPT:]),
+        waits=run_state.waits[:1],
+        told=dict(list(run_state.told.items())[-TOLD_KEPT:]),
     )
 
 
-def _annotations(ledger: LeaseState) -> dict[str, str | None]:
-    done = tuple(act for act in ledger.acts if not act.open)
-    intent = tuple(act for act in ledger.acts if act.open)
-    done = (*(replace(act, why="") for act in done[:-WHY_KEPT]), *done[-WHY_KEPT:])
+def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
+    done = tuple(act for act in lease_state.acts if not act.open)
+    intent = tuple(act for act in lease_state.acts if act.open)
+    without_evidence = tuple(replace(act, why="") for act in done[:-WHY_KEPT])
+    done = without_evidence + done[-WHY_KEPT:]
     progress = None
-    if ledger.progress is not None:
-        memory = json.loads(_adapter(RunState).dump_json(ledger.progress, exclude_defaults=True))
-        progress = json.dumps({"run": ledger.progress_run, "step": ledger.progress_step, "memory": memory})
+    if lease_state.progress is not None:
+        run_state = json.loads(_adapter(RunState).dump_json(lease_state.progress, exclude_defaults=True))
+        progress = json.dumps({"run": lease_state.progress_run, "step": lease_state.progress_step, "memory": run_state})
     return {
         BUDGET: _dump(tuple[RemediationRecord, ...], done) if done else None,
         INTENT: _dump(tuple[RemediationRecord, ...], intent) if intent else None,
-        OUTCOME: _dump(LastRun, ledger.outcome) if ledger.outcome else None,
+        OUTCOME: _dump(LastRun, lease_state.outcome) if lease_state.outcome else None,
         PROGRESS: progress,
-        LAST_COPIES: _dump(list[str], sorted(ledger.last_copies)) if ledger.last_copies else None,
+        LAST_COPIES: _dump(list[str], sorted(lease_state.last_copies)) if lease_state.last_copies else None,
     }
 
 
-def _size(found: Mapping[str, str | None]) -> int:
-    return sum(len(key) + len(value.encode()) for key, value in found.items() if value is not None)
+def _size(values: Mapping[str, str | None]) -> int:
+    return sum(len(key) + len(value.encode()) for key, value in values.items() if value is not None)
 
 
-def _dump(what: Any, value: Any) -> str:
-    return str(_adapter(what).dump_json(value).decode())
+def _dump(schema: Any, value: Any) -> str:
+    return str(_adapter(schema).dump_json(value).decode())
 
 
 def lease_state_of(lease: Object) -> LeaseState:
     """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
     intents: tuple[RemediationRecord, ...] = _acts(lease, INTENT)
     acts = (*_acts(lease, BUDGET), *intents)
-    _once_each(lease, INTENT, intents)
-    _once_each(lease, BUDGET, acts)
+    _require_unique(lease, INTENT, intents)
+    _require_unique(lease, BUDGET, acts)
     progress: dict[str, Any] = _load(lease, PROGRESS, dict[str, Any]) or {}
     return LeaseState(
         acts=tuple(sorted(acts, key=lambda act: act.at)),
         outcome=_outcome(lease),
         progress_run=_text(lease, progress, "run"),
         progress_step=_text(lease, progress, "step"),
-        progress=_memory(lease, progress.get("memory")) if progress else None,
+        progress=_run_state(lease, progress.get("memory")) if progress else None,
         paces=_paces(lease),
         last_copies=frozenset(_load(lease, LAST_COPIES, list[str]) or ()),
     )
@@ -148,7 +151,8 @@ def request_record_of(lease: Object) -> RequestRecord:
 
 def differs_only_in_request(before: Object, after: Object) -> bool:
     """Compare the spec and the annotations of two versions of a Lease."""
-    old, new = mapping(before, "metadata", "annotations"), mapping(after, "metadata", "annotations")
+    old = mapping(before, "metadata", "annotations")
+    new = mapping(after, "metadata", "annotations")
     changed = {key for key in old | new if old.get(key) != new.get(key)}
     return changed == {REQUEST} and mapping(before, "spec") == mapping(after, "spec")
 
@@ -170,13 +174,15 @@ def _acts(lease: Object, key: str) -> tuple[RemediationRecord, ...]:
 
 
 def _outcome(lease: Object) -> LastRun | None:
-    found: LastRun | None = _load(lease, OUTCOME, LastRun)
-    if found is not None and found.exit is not None and found.exit not in set(Exit):
-        raise _malformed(lease, OUTCOME, f"exit: {found.exit} is not an exit code of a run")
-    return found and legacy.last_run(found, json.loads(annotation(lease, OUTCOME) or ""))
+    last_run: LastRun | None = _load(lease, OUTCOME, LastRun)
+    if last_run is None:
+        return None
+    if last_run.exit is not None and last_run.exit not in set(Exit):
+        raise _malformed(lease, OUTCOME, f"exit: {last_run.exit} is not an exit code of a run")
+    return legacy.last_run(last_run, json.loads(annotation(lease, OUTCOME) or ""))
 
 
-def _once_each(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> None:
+def _require_unique(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> None:
     """Raise Malformed if the Lease records two reboots, or two deletes, of the same Machine.
 
     Remediation never repeats an action on a Machine (invariant `once-only`), so such data is invalid.
@@ -187,36 +193,37 @@ def _once_each(lease: Object, key: str, acts: tuple[RemediationRecord, ...]) -> 
             raise _malformed(lease, key, f"two {act.action} actions on Machine {act.machine}")
 
 
-def _memory(lease: Object, kept: Any) -> RunState:
-    memory: RunState = _read(lease, PROGRESS, RunState, json.dumps(legacy.memory(kept)))
-    return memory
+def _run_state(lease: Object, stored: Any) -> RunState:
+    run_state: RunState = _parse(lease, PROGRESS, RunState, json.dumps(legacy.memory(stored)))
+    return run_state
 
 
 def _text(lease: Object, progress: Mapping[str, Any], key: str) -> str:
-    found = progress.get(key, "")
-    if not isinstance(found, str):
-        raise _malformed(lease, PROGRESS, f"{key}: is {found!r:.40}, expected text")
-    return found
+    value = progress.get(key, "")
+    if not isinstance(value, str):
+        raise _malformed(lease, PROGRESS, f"{key}: is {value!r:.40}, expected text")
+    return value
 
 
-def _load(lease: Object, key: str, what: Any) -> Any:
+def _load(lease: Object, key: str, schema: Any) -> Any:
     text = annotation(lease, key)
-    return None if text is None else _read(lease, key, what, text)
+    return None if text is None else _parse(lease, key, schema, text)
 
 
-def _read(lease: Object, key: str, what: Any, text: str) -> Any:
+def _parse(lease: Object, key: str, schema: Any, text: str) -> Any:
     try:
-        found = _adapter(what).validate_json(text, strict=True)
+        value = _adapter(schema).validate_json(text, strict=True)
     except ValidationError as error:
         problem = error.errors()[0]
         where = ".".join(str(part) for part in problem["loc"]) or "all of it"
         raise _malformed(lease, key, f"{where}: {problem['msg']}") from error
-    for odd in _odd_instants(found, json.loads(text)):
-        raise _malformed(lease, key, odd)
-    return found
+    timestamp_error = next(_timestamp_errors(value, json.loads(text)), None)
+    if timestamp_error:
+        raise _malformed(lease, key, timestamp_error)
+    return value
 
 
-def _odd_instants(value: Any, raw: Any) -> Iterator[str]:
+def _timestamp_errors(value: Any, raw: Any) -> Iterator[str]:
     """Yield an error for each timestamp read from the Lease that has an unexpected format or an implausible year.
 
     `value` is the parsed state, and `raw` is the JSON that it came from.
@@ -225,27 +232,30 @@ def _odd_instants(value: Any, raw: Any) -> Iterator[str]:
         if value.tzinfo is None or "T" not in str(raw) or not 2000 <= value.year < 3000:
             yield f"{raw!r:.60} is not a timestamp like 2026-01-31T12:00:00Z"
     elif isinstance(value, Mapping):
-        yield from (odd for key, one in value.items() for odd in _odd_instants(one, raw[key]))
+        for key, entry in value.items():
+            yield from _timestamp_errors(entry, raw[key])
     elif isinstance(value, tuple):
-        yield from (odd for one, its in zip(value, raw, strict=True) for odd in _odd_instants(one, its))
+        for entry, raw_entry in zip(value, raw, strict=True):
+            yield from _timestamp_errors(entry, raw_entry)
     elif is_dataclass(value):
-        there = [one.name for one in fields(value) if one.name in raw]
-        yield from (odd for name in there for odd in _odd_instants(getattr(value, name), raw[name]))
+        for field in fields(value):
+            if field.name in raw:
+                yield from _timestamp_errors(getattr(value, field.name), raw[field.name])
 
 
 def _malformed(lease: Object, key: str, problem: str) -> Malformed:
-    name, namespace = lease["metadata"]["name"], lease["metadata"]["namespace"]
-    lease_of = f"kubectl -n {namespace} get lease {name} -o yaml --show-managed-fields"
+    name = lease["metadata"]["name"]
+    kubectl = f"kubectl -n {lease['metadata']['namespace']}"
+    remove = f"{kubectl} annotate lease {name} {key}-"
+    restore = f"restore it ({kubectl} get lease {name} -o yaml --show-managed-fields shows the writers)"
     if key == PROGRESS:
-        mend = f"it holds a run's progress and can be removed: kubectl -n {namespace} annotate lease {name} {key}-"
+        advice = f"it holds a run's progress and can be removed: {remove}"
     elif key == REQUEST:
-        remove = f"kubectl -n {namespace} annotate lease {name} {key}-"
-        mend = f"it holds the last request and can be removed, which forgets a stop: {remove}"
+        advice = f"it holds the last request and can be removed, which forgets a stop: {remove}"
     elif key == OUTCOME:
-        mend = f"it holds the last run's outcome: restore it ({lease_of} shows the writers)"
+        advice = f"it holds the last run's outcome: {restore}"
+    elif key == LAST_COPIES:
+        advice = f"it holds the names of the machines that may have a last copy and must be kept: {restore}"
     else:
-        what = (
-            "the names of the machines that may have a last copy" if key == LAST_COPIES else "the remediation history"
-        )
-        mend = f"it holds {what} and must be kept: restore it ({lease_of} shows the writers)"
-    return Malformed(f"{describe(lease)}: annotation {key} cannot be read ({problem}); {mend}")
+        advice = f"it holds the remediation history and must be kept: {restore}"
+    return Malformed(f"{describe(lease)}: annotation {key} cannot be read ({problem}); {advice}")

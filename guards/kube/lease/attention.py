@@ -17,14 +17,20 @@ def publish_attention(cluster: ManagementCluster, parameters: Parameters, since:
 
     The time goes into the `renewTime` of a separate Lease, and is cleared if `since` is None. Raises KubeError.
     """
-    namespace, name = parameters.cluster_namespace, attention_lease_name(parameters.cluster_name)
+    namespace = parameters.cluster_namespace
+    name = attention_lease_name(parameters.cluster_name)
     spec: Object = {"renewTime": f"{since:%Y-%m-%dT%H:%M:%S.%fZ}"} if since else {}
     try:
         stored = cluster.get(LEASE, namespace, name)
     except NotFound:
         if since:
-            head = {"apiVersion": f"{LEASE.group}/{LEASE.versions[0]}", "kind": LEASE.name}
-            cluster.create(LEASE, namespace, head | {"metadata": {"name": name, "namespace": namespace}, "spec": spec})
+            lease = {
+                "apiVersion": f"{LEASE.group}/{LEASE.versions[0]}",
+                "kind": LEASE.name,
+                "metadata": {"name": name, "namespace": namespace},
+                "spec": spec,
+            }
+            cluster.create(LEASE, namespace, lease)
         return
     if (stored.get("spec") or {}) != spec:
         cluster.update(LEASE, namespace, stored | {"spec": spec})

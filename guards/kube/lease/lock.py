@@ -72,8 +72,10 @@ class LeaseLock:
     """
 
     def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
-        self._cluster, self._clock = cluster, clock
-        self._namespace, self._name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
+        self._cluster = cluster
+        self._clock = clock
+        self._namespace = parameters.cluster_namespace
+        self._name = lease_name(parameters.cluster_name)
         self.me = Holder(parameters.workflow_namespace, parameters.workflow_name, parameters.workflow_uid)
         self.lost: str | None = None
         """The reason why this run lost the Lease, or None if it has not."""
@@ -83,8 +85,9 @@ class LeaseLock:
         self.found = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self._renewed_at: datetime | None = None
-        self._still: tuple[str, datetime] = ("", datetime.min)
-        """The resourceVersion of a Lease held by another run, and the time since which it has been unchanged."""
+        self._abandoned_version = ""
+        """The resourceVersion at which the Lease was last seen with a holder that has ended."""
+        self._unchanged_since = datetime.min
 
     @property
     def held(self) -> bool:
@@ -116,32 +119,34 @@ class LeaseLock:
         lease = self._read()
         try:
             if lease is None and first_pod:
-                self._adopt(self._cluster.create(LEASE, self._namespace, self._new()))
+                self._adopt(self._cluster.create(LEASE, self._namespace, self._new_lease()))
                 return None
-            if lease is None or not (first_pod or _says_anything(lease) or _awaits(lease, self.me)):
+            if lease is None or not (first_pod or _has_holder_or_state(lease) or _is_new_for(lease, self.me)):
                 return self._lose("was deleted, along with the remediation history")
-            return self._take_up(lease)
+            return self._acquire_existing(lease)
         except Conflict:
             return f"Lease {self._name} has just been taken or changed by another run"
 
-    def _take_up(self, lease: Object) -> str | None:
+    def _acquire_existing(self, lease: Object) -> str | None:
         holder = text(lease, "spec", "holderIdentity")
         if holder == str(self.me):
             self._renewed_at = instant(lease, "spec", "renewTime")
             self._adopt(lease)
             return None
         self.found = lease_state_of(lease)
-        if self._was_ours(self.found):
+        if self._has_held_before(self.found):
             return self._lose(f"is no longer held by this run (holder: {holder or 'none'})")
-        reason = self._standing(lease, holder) if holder else None
+        reason = self._why_no_takeover(lease, holder) if holder else None
         if not reason:
-            self._adopt(self._cluster.update(LEASE, self._namespace, self._taken(lease)))
+            self._adopt(self._cluster.update(LEASE, self._namespace, self._takeover_body(lease)))
         return reason
 
-    def _was_ours(self, lease_state: LeaseState) -> bool:
+    def _has_held_before(self, lease_state: LeaseState) -> bool:
         """Return whether the state stored in the Lease has progress, a remediation action or a result from this run."""
         runs = {lease_state.progress_run, *(act.run for act in lease_state.acts)}
-        return self.me.uid in runs | ({lease_state.outcome.run} if lease_state.outcome else set())
+        if lease_state.outcome:
+            runs.add(lease_state.outcome.run)
+        return self.me.uid in runs
 
     def _lose(self, how: str) -> str:
         self.lost = f"Lease {self._name} {how}"
@@ -155,17 +160,18 @@ class LeaseLock:
         """
         if self._lease is None or self.lost:
             raise Lost(self.lost or f"Lease {self._name} is not held")
-        body = self._stamped(self._lease)
-        if lease_state.progress and (due := lease_state.progress.suspended_until):
+        body = self._renewal_body(self._lease)
+        due = lease_state.progress.suspended_until if lease_state.progress else None
+        if due:
             # The alerts take an old renewTime for an unattended rollout, and a suspended run has no pod to renew it.
             body["spec"]["renewTime"] = f"{due.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         for key, value in annotations(lease_state).items():
-            _set(body, key, value)
+            _set_annotation(body, key, value)
         try:
             self._lease = self._cluster.update(LEASE, self._namespace, body)
         except (Conflict, NotFound):
             before = self._lease
-            self._look_again()
+            self._reread()
             if not differs_only_in_request(before, self._lease):
                 raise Conflict(f"Lease {self._name} was modified concurrently") from None
             self.write(lease_state)  # `stop` and the backstop write that annotation without holding the Lease
@@ -174,7 +180,7 @@ class LeaseLock:
     def confirm(self) -> bool:
         """Reread the Lease and return whether it is unchanged. Raise Lost if this run no longer holds it."""
         before = text(self._lease or {}, "metadata", "resourceVersion")
-        self._look_again()
+        self._reread()
         return bool(before) and text(self._lease or {}, "metadata", "resourceVersion") == before
 
     def is_ours(self) -> bool:
@@ -190,12 +196,12 @@ class LeaseLock:
         lease = self._read()
         if lease is None or text(lease, "spec", "holderIdentity") != str(self.me):
             return
-        body = self._stamped(lease)
+        body = self._renewal_body(lease)
         body["spec"]["holderIdentity"] = ""
-        known = lease_state_of(lease).outcome
-        if outcome is not None and known is not None and known.run == self.me.uid and known.exit is None:
-            last_run = replace(outcome, generations=known.generations, earlier=known.earlier)
-            _set(body, OUTCOME, annotations(LeaseState(outcome=last_run))[OUTCOME])
+        stored = lease_state_of(lease).outcome
+        if outcome is not None and stored is not None and stored.run == self.me.uid and stored.exit is None:
+            last_run = replace(outcome, generations=stored.generations, earlier=stored.earlier)
+            _set_annotation(body, OUTCOME, annotations(LeaseState(outcome=last_run))[OUTCOME])
         self._cluster.update(LEASE, self._namespace, body)
 
     def peek(self) -> tuple[LeaseState, str | None]:
@@ -206,31 +212,35 @@ class LeaseLock:
         holder = text(lease, "spec", "holderIdentity")
         foreign = holder and holder != str(self.me)
         try:
-            return lease_state_of(lease), self._alive(holder) if foreign else None
+            return lease_state_of(lease), self._why_still_held(holder) if foreign else None
         except Malformed as error:
             raise Unreadable(str(error)) from error
 
     # -- the current holder
 
-    def _standing(self, lease: Object, holder: str) -> str | None:
+    def _why_no_takeover(self, lease: Object, holder: str) -> str | None:
         """Return why this run may not take over the Lease from its current holder, or None if it may."""
-        reason = self._alive(holder)
+        reason = self._why_still_held(holder)
         if reason:
             return reason
-        version, now = text(lease, "metadata", "resourceVersion"), self._clock.now()
-        if self._still[0] != version:
-            self._still = version, now
-        left = self._still[1] + DURATION - now
+        # A pod can outlive its Workflow, so the Lease must also go without a renewal for its whole duration.
+        version = text(lease, "metadata", "resourceVersion")
+        now = self._clock.now()
+        if self._abandoned_version != version:
+            self._abandoned_version = version
+            self._unchanged_since = now
+        left = self._unchanged_since + DURATION - now
         if left > timedelta(0):
             return f"Workflow {holder} has ended and left its Lease; it is taken over in {left.seconds}s"
         return None
 
-    def _alive(self, holder: str) -> str | None:
-        who = Holder.parse(holder)
-        if who is None:
+    def _why_still_held(self, holder: str) -> str | None:
+        """Return why the holder must be assumed to be running, or None if its Workflow has ended."""
+        run = Holder.parse(holder)
+        if run is None:
             return f"Lease {self._name} is held by {holder!r}, which is not a Workflow: it is never taken over"
         try:
-            workflow = self._cluster.get(WORKFLOW, who.namespace, who.workflow)
+            workflow = self._cluster.get(WORKFLOW, run.namespace, run.workflow)
         except NotFound:
             return None
         except Forbidden:
@@ -239,9 +249,9 @@ class LeaseLock:
                 f"it is never taken over; when it has ended: kubectl -n {self._namespace} patch lease {self._name} "
                 """--type merge -p '{"spec":{"holderIdentity":""}}'"""
             )
-        if text(workflow, "metadata", "uid") != who.uid or text(workflow, "status", "phase") in FINISHED:
+        if text(workflow, "metadata", "uid") != run.uid or text(workflow, "status", "phase") in FINISHED:
             return None
-        return f"Lease {self._name} is held by Workflow {who.namespace}/{who.workflow}, which is running"
+        return f"Lease {self._name} is held by Workflow {run.namespace}/{run.workflow}, which is running"
 
     # -- the Lease object
 
@@ -252,39 +262,43 @@ class LeaseLock:
             return None
 
     def _adopt(self, lease: Object) -> None:
-        self._lease, self._lease_state = lease, lease_state_of(lease)
+        self._lease_state = lease_state_of(lease)  # first, so that an unreadable Lease does not count as held
+        self._lease = lease
 
-    def _look_again(self) -> None:
+    def _reread(self) -> None:
         """Reread the Lease after a conflict or before an action. Raise Lost if this run no longer holds it."""
         lease = self._read()
-        holder = text(lease or {}, "spec", "holderIdentity")
-        if lease is None or holder != str(self.me):
-            how = "deleted" if lease is None else f"taken by {holder}" if holder else "released externally"
-            raise Lost(self._lose(f"was {how}"))
+        if lease is None:
+            raise Lost(self._lose("was deleted"))
+        holder = text(lease, "spec", "holderIdentity")
+        if not holder:
+            raise Lost(self._lose("was released externally"))
+        if holder != str(self.me):
+            raise Lost(self._lose(f"was taken by {holder}"))
         try:
             self._adopt(lease)
         except Malformed as error:
             self.lost = str(error)
             raise Lost(self.lost) from error
 
-    def _new(self) -> Object:
+    def _new_lease(self) -> Object:
         body: Object = {
             "apiVersion": f"{LEASE.group}/{LEASE.versions[0]}",
             "kind": LEASE.name,
             "metadata": {"name": self._name, "namespace": self._namespace},
             "spec": {"leaseTransitions": 0, "acquireTime": self._now()},
         }
-        return self._stamped(body)
+        return self._renewal_body(body)
 
-    def _taken(self, lease: Object) -> Object:
+    def _takeover_body(self, lease: Object) -> Object:
         lease_state_of(lease)  # raises Malformed: never take over an unreadable Lease
-        body = self._stamped(lease)
+        body = self._renewal_body(lease)
         body["spec"]["acquireTime"] = self._now()
         transitions = whole(lease, "spec", "leaseTransitions")  # None if it has never had a holder
         body["spec"]["leaseTransitions"] = 0 if transitions is None else transitions + 1
         return body
 
-    def _stamped(self, lease: Object) -> Object:
+    def _renewal_body(self, lease: Object) -> Object:
         spec = {
             **mapping(lease, "spec"),  # absent if another client created the Lease
             "holderIdentity": str(self.me),
@@ -297,7 +311,7 @@ class LeaseLock:
         return self._clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
-def _says_anything(lease: Object) -> bool:
+def _has_holder_or_state(lease: Object) -> bool:
     """Return whether the Lease has a holder or stored state.
 
     Every run leaves one of these, so a Lease with neither must have been recreated.
@@ -305,12 +319,14 @@ def _says_anything(lease: Object) -> bool:
     return bool(text(lease, "spec", "holderIdentity")) or lease_state_of(lease) != LeaseState()
 
 
-def _awaits(lease: Object, run: Holder) -> bool:
+def _is_new_for(lease: Object, run: Holder) -> bool:
     """Return whether the Lease is as this run's first preflight left it, so that no history can have been lost."""
     return not text(lease, "spec", "renewTime") and is_of_run(request_record_of(lease), run.uid)
 
 
-def _set(body: Object, key: str, value: str | None) -> None:
-    kept = dict(body["metadata"].get("annotations") or {})
-    kept.pop(key, None)
-    body["metadata"]["annotations"] = kept | ({} if value is None else {key: value})
+def _set_annotation(body: Object, key: str, value: str | None) -> None:
+    values = dict(body["metadata"].get("annotations") or {})  # a copy, because the stored Lease shares them
+    values.pop(key, None)
+    if value is not None:
+        values[key] = value
+    body["metadata"]["annotations"] = values

@@ -24,7 +24,7 @@ Change = Callable[[RequestRecord], RequestRecord]
 
 def read_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
     """Return the record, which is empty if there is none. Raises KubeError and Unreadable."""
-    return _parsed(_lease(cluster, parameters))
+    return _parse_record(_lease(cluster, parameters))
 
 
 def change_record(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
@@ -37,7 +37,7 @@ def change_record(cluster: ManagementCluster, parameters: Parameters, change: Ch
 
 def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
     lease = _lease(cluster, parameters)
-    before = _parsed(lease)
+    before = _parse_record(lease)
     after = change(before)
     if after == before:
         return after
@@ -52,7 +52,8 @@ def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Cha
 
 def _lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
     """Return the stored Lease, or else a new one without a holder."""
-    namespace, name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
+    namespace = parameters.cluster_namespace
+    name = lease_name(parameters.cluster_name)
     try:
         return cluster.get(LEASE, namespace, name)
     except NotFound:
@@ -64,7 +65,7 @@ def _lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
         }
 
 
-def _parsed(lease: Object) -> RequestRecord:
+def _parse_record(lease: Object) -> RequestRecord:
     try:
         return request_record_of(lease)
     except Malformed as error:
