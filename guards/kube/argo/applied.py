@@ -1,7 +1,6 @@
 """Read a cluster's run parameters from the WorkflowTemplate that is installed in the management cluster."""
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 
 from guards.flags import filled_in
 from guards.kube.access import Kind
@@ -24,28 +23,33 @@ def applied_values(
 
     Values that are set for this cluster override the template's defaults. Raises BadInput or Malformed.
     """
-    values = {text(row, "name"): text(row, "value") for row in items(template, "spec", "arguments", "parameters")}
+    arguments = items(template, "spec", "arguments", "parameters")
+    values = {text(argument, "name"): text(argument, "value") for argument in arguments}
     if row := site_values_row(template):
         values[SITE_VALUES] = text(row, "value")
-        if text(row, "valueFrom", "configMapKeyRef", "name"):
-            own = config_maps(settings_name(namespace, cluster)) or {}
-            values[SITE_VALUES] = text(own, "data", SITE_VALUES) or text(row, "valueFrom", "default")
-    given = {name: value for name, value in values.items() if value}
-    return filled_in(given | {"clusterName": cluster, "clusterNamespace": namespace})
+        if text(row, "valueFrom", "configMapKeyRef", "name"):  # a large fleet has a ConfigMap for each cluster
+            settings = config_maps(settings_name(namespace, cluster)) or {}
+            values[SITE_VALUES] = text(settings, "data", SITE_VALUES) or text(row, "valueFrom", "default")
+    non_empty = {name: value for name, value in values.items() if value}
+    return filled_in(non_empty | {"clusterName": cluster, "clusterNamespace": namespace})
 
 
 def site_values_row(template: Object) -> Object:
     """Return the input parameter with which the steps get the config file's values. Empty if they get none."""
-    inputs = (row for step in items(template, "spec", "templates") for row in items(step, "inputs", "parameters"))
-    return next((row for row in inputs if text(row, "name") == SITE_VALUES), {})
+    for step in items(template, "spec", "templates"):
+        for row in items(step, "inputs", "parameters"):
+            if text(row, "name") == SITE_VALUES:
+                return row
+    return {}
 
 
 def config_maps_in(cluster: ManagementCluster, namespace: str) -> ConfigMaps:
     """Return a function that reads the namespace's ConfigMaps from the API server. It raises any error but NotFound."""
 
     def get(name: str) -> Object | None:
-        with suppress(NotFound):
+        try:
             return cluster.get(CONFIG_MAP, namespace, name)
-        return None
+        except NotFound:
+            return None
 
     return get

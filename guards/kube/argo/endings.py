@@ -21,7 +21,10 @@ _EXIT_CODE = re.compile(r"exit code (\d+)")
 
 
 def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, ended_at: datetime) -> Ending:
-    """`result` is what the Workflow's steps say, if anything. `stored` is the last result in the Lease."""
+    """Return why the run has ended.
+
+    `result` is what the Workflow's steps report, if anything. `stored` is the last result in the Lease.
+    """
     if text(workflow, "spec", "shutdown") or stops_after_machine(workflow):
         return Ending.STOPPED
     if result is not None and result.exit is Exit.DONE:
@@ -30,9 +33,9 @@ def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, e
         return Ending.FAILED
     # A pod can be lost just after it has stored its verdict.
     if stored and stored.run == text(workflow, "metadata", "uid") and stored.exit in (Exit.REFUSED, Exit.TIMED_OUT):
-        return _of_verdict(stored.result)
+        return _ending_of_verdict(stored.result)
     if result is not None and result.exit in (Exit.REFUSED, Exit.TIMED_OUT):
-        return _of_verdict(result)
+        return _ending_of_verdict(result)
     failed = [step for step in read_steps(workflow) if step.phase in FAILED]
     if failed:
         return Ending.LOST_POD if all(_has_lost_its_pod(step) for step in failed) else Ending.FAILED
@@ -49,11 +52,12 @@ def _hides_a_failure(workflow: Object, ended_at: datetime) -> bool:
     if approval and approval.rejected:
         return True
     # At its deadline, Argo ends the pods with the same signal as an eviction.
-    started_at, deadline = instant(workflow, "status", "startedAt"), deadline_of(workflow)
+    started_at = instant(workflow, "status", "startedAt")
+    deadline = deadline_of(workflow)
     return bool(started_at and deadline and ended_at >= started_at + deadline)
 
 
-def _of_verdict(result: Result) -> Ending:
+def _ending_of_verdict(result: Result) -> Ending:
     if result.exit is not Exit.REFUSED:
         return Ending.FAILED
     cause, *others = result.findings

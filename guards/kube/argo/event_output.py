@@ -12,17 +12,24 @@ from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.output.event_log import OUTPUT
 
-_TYPES = {each.type: each for each in get_args(Event)}
+_TYPES = {event_class.type: event_class for event_class in get_args(Event)}
 
 
 def output(node: Object, name: str) -> str:
     """Return an output parameter; empty if Argo collected none."""
-    return next((text(row, "value") for row in items(node, "outputs", "parameters") if text(row, "name") == name), "")
+    return _parameter(node, "outputs", name)
 
 
 def input_of(node: Object, name: str) -> str:
     """Return an input parameter; empty if the node has none of this name."""
-    return next((text(row, "value") for row in items(node, "inputs", "parameters") if text(row, "name") == name), "")
+    return _parameter(node, "inputs", name)
+
+
+def _parameter(node: Object, section: str, name: str) -> str:
+    for parameter in items(node, section, "parameters"):
+        if text(parameter, "name") == name:
+            return text(parameter, "value")
+    return ""
 
 
 def events_of(node: Object) -> list[Event]:
@@ -30,16 +37,13 @@ def events_of(node: Object) -> list[Event]:
 
     Empty if that output is missing or invalid.
     """
-    return _decoded(_rows(node))
+    return _decode(_rows(node))
 
 
 def end_of(node: Object) -> Ended | None:
-    """Return the `end` event (exit code and status message) from an Argo node's `events` output, or None if there is
-    none.
-
-    The other events in that output are not decoded.
-    """
-    return next((event for event in _decoded(_rows(node)[-1:]) if isinstance(event, Ended)), None)
+    """Return the `end` event, with the exit code and status message, from an Argo node's `events` output, or None."""
+    last_row = _rows(node)[-1:]  # no event follows the end, so the others need not be decoded
+    return next((event for event in _decode(last_row) if isinstance(event, Ended)), None)
 
 
 def _rows(node: Object) -> list[Any]:
@@ -47,16 +51,25 @@ def _rows(node: Object) -> list[Any]:
         rows = json.loads(output(node, OUTPUT) or "[]")
     except (ValueError, RecursionError):
         return []
-    return rows if isinstance(rows, list) and all(isinstance(row, dict) for row in rows) else []
+    if isinstance(rows, list) and all(isinstance(row, dict) for row in rows):
+        return rows
+    return []
 
 
-def _decoded(rows: list[Any]) -> list[Event]:
+def _decode(rows: list[Any]) -> list[Event]:
+    known_rows = [row for row in rows if str(row.get("type")) in _TYPES]
     try:
-        events = [_adapter(row["type"]).validate_python(row) for row in rows if str(row.get("type")) in _TYPES]
+        events = [_adapter(row["type"]).validate_python(row) for row in known_rows]
     except ValidationError:
         return []
-    times = (getattr(event, name, None) for event in events for name in ("at", "created", "ready"))
-    return [] if any(isinstance(time, datetime) and time.tzinfo is None for time in times) else events
+    if any(_lacks_time_zone(event) for event in events):
+        return []
+    return events
+
+
+def _lacks_time_zone(event: Event) -> bool:
+    times = (getattr(event, name, None) for name in ("at", "created", "ready"))
+    return any(isinstance(time, datetime) and time.tzinfo is None for time in times)
 
 
 @cache

@@ -25,16 +25,23 @@ def history(workflow: Object) -> History:
 
     Raise Malformed if it cannot be parsed.
     """
-    if not _ends(workflow):
-        gaps = (f"{step}: {text}" for at, step, text in log_of(workflow) if at is None)
-        return History(tuple(_from_timeline(workflow)[0]), tuple(gaps))
+    if not _end_events(workflow):  # an earlier release stored only its log
+        logged_events, _ = _from_timeline(workflow)
+        gaps = (f"{line.step}: {line.text}" for line in log_of(workflow) if line.at is None)
+        return History(tuple(logged_events), tuple(gaps))
+
     events: list[Event] = []
     missing = []
     for step, pod in pods_of(workflow):
-        own = events_of(pod)
-        events += own or [Dropped(instant(pod, "startedAt") or created(workflow), MachineChanged.type, 0)]
-        dropped = (f"{each.count} {each.of} events were dropped" for each in own if isinstance(each, Dropped))
-        missing += [f"{step}: {text}" for text in (dropped if own else (NO_EVENTS,))]
+        pod_events = events_of(pod)
+        if not pod_events:
+            started_at = instant(pod, "startedAt") or created(workflow)
+            events.append(Dropped(started_at, MachineChanged.type, 0))
+            missing.append(f"{step}: {NO_EVENTS}")
+        for event in pod_events:
+            events.append(event)
+            if isinstance(event, Dropped):
+                missing.append(f"{step}: {event.count} {event.of} events were dropped")
     return History(tuple(events), tuple(dict.fromkeys(missing)))
 
 
@@ -47,27 +54,31 @@ def replaced(workflow: Object) -> int | None:
     Older releases of this tool recorded too low a total. For their runs, the replacements are also counted from the
     steps' stored logs (the `timeline` output).
     """
-    readings = [int(value) for node in nodes_of(workflow) if (value := output(node, "replaced")).isdecimal()]
-    if ends := _ends(workflow):
-        readings += [end.replaced for end in ends if end.replaced is not None]
+    outputs = (output(node, "replaced") for node in nodes_of(workflow))
+    totals = [int(value) for value in outputs if value.isdecimal()]
+    if ends := _end_events(workflow):
+        totals += [end.replaced for end in ends if end.replaced is not None]
     else:
         events, count = _from_timeline(workflow)
-        readings += [count] if any(isinstance(event, MachineChanged) for event in events) else []
-    return max(readings, default=None)
+        if any(isinstance(event, MachineChanged) for event in events):
+            totals.append(count)
+    return max(totals, default=None)
 
 
 def updated(workflow: Object) -> int:
     """Return how many machines a finished run saw updated in place."""
-    return max((end.updated or 0 for end in _ends(workflow)), default=0)
+    return max((end.updated or 0 for end in _end_events(workflow)), default=0)
 
 
-def _ends(workflow: Object) -> list[Ended]:
+def _end_events(workflow: Object) -> list[Ended]:
     """Return the `end` event, with exit code and status message, that each pod of the Workflow recorded.
 
     Empty if the image or the WorkflowTemplate is from an earlier release.
     """
-    return [end for _, pod in pods_of(workflow) if (end := end_of(pod))]
+    ends = (end_of(pod) for _, pod in pods_of(workflow))
+    return [end for end in ends if end is not None]
 
 
 def _from_timeline(workflow: Object) -> tuple[list[Event], int]:
-    return legacy.events([(at, text) for at, _, text in log_of(workflow)], created(workflow))
+    lines = [(line.at, line.text) for line in log_of(workflow)]
+    return legacy.events(lines, created(workflow))

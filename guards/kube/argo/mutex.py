@@ -23,9 +23,10 @@ def holds(workflow: Object, namespace: str, cluster: str) -> bool:
 
 def awaited_holder(workflow: Object, namespace: str, cluster: str) -> str:
     """Return the Workflow for whose hold on the mutex this one waits, as NAMESPACE/NAME. Empty if there is none."""
-    for holder in _holders(workflow, "waiting", namespace, cluster):
-        return "/".join(holder.split("/")[:2])
-    return ""
+    holders = _holders(workflow, "waiting", namespace, cluster)
+    if not holders:
+        return ""
+    return "/".join(holders[0].split("/")[:2])
 
 
 def held_around(workflow: Object, node_name: str, namespace: str, cluster: str) -> bool:

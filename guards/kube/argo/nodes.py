@@ -16,12 +16,9 @@ from guards.shared.semaphore import QUEUES
 from guards.shared.suspension import WAIT
 
 STEPS = ("preflight", "control-plane", "workers", WAIT)
-
+FAILED = ("Failed", "Error")
 
 _INDEX = re.compile(r"\[(\d+)\]")
-
-
-FAILED = ("Failed", "Error")
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,16 +49,22 @@ def read_steps(workflow: Object) -> list[Step]:
     If `preflight` runs again, the results before it are dropped. A `preflight` for the workers alone does not drop the
     control plane's results.
     """
-    found: list[Step] = []
+    steps: list[Step] = []
     for name, nodes in executions(workflow):
         step = _step(name, nodes)
         if name == "preflight":
-            outside = [each for each in found if _is_of_workers(step) and not _is_of_workers(each)]
-            found = [each for each in outside if each.name != name or each.phase in FAILED]
-        elif any(each.name == name for each in found):
-            found = [each for each in found if each.name not in (name, WAIT)]
-        found.append(step)
-    return found
+            steps = [earlier for earlier in steps if _outlasts_preflight(earlier, step)]
+        elif any(earlier.name == name for earlier in steps):  # it runs again after a suspension
+            steps = [earlier for earlier in steps if earlier.name not in (name, WAIT)]
+        steps.append(step)
+    return steps
+
+
+def _outlasts_preflight(earlier: Step, preflight: Step) -> bool:
+    """Return whether the result of an earlier step still counts after this preflight."""
+    if not _is_of_workers(preflight) or _is_of_workers(earlier):
+        return False
+    return earlier.name != "preflight" or earlier.phase in FAILED
 
 
 def _is_of_workers(step: Step) -> bool:
@@ -70,12 +73,13 @@ def _is_of_workers(step: Step) -> bool:
 
 def attempts(workflow: Object, steps: Iterable[str]) -> int:
     """Count the pods started for these steps so far, including the current one."""
-    return sum(text(node, "type") == "Pod" and text(node, "templateName") in steps for node in nodes_of(workflow))
+    pods = (node for node in nodes_of(workflow) if text(node, "type") == "Pod")
+    return sum(text(pod, "templateName") in steps for pod in pods)
 
 
 def retried(workflow: Object, step: str) -> bool:
     """Return whether the step's latest execution has had more than one pod."""
-    return any(each.name == step and each.pods > 1 for each in read_steps(workflow))
+    return any(latest.name == step and latest.pods > 1 for latest in read_steps(workflow))
 
 
 def position(node: Object) -> tuple[int, ...]:
@@ -91,19 +95,21 @@ def executions(workflow: Object) -> list[tuple[str, list[Object]]]:
 
     A step can appear several times, because it runs again after each suspension.
     """
-    found: dict[tuple[tuple[int, ...], int], list[Object]] = {}
+    groups: dict[tuple[tuple[int, ...], int], list[Object]] = {}
     for node in nodes_of(workflow):
         name = text(node, "templateName")
-        optional = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
-        if name in STEPS and text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not optional:
-            found.setdefault((position(node), STEPS.index(name)), []).append(node)
-    return [(STEPS[key[1]], found[key]) for key in sorted(found)]
+        not_needed = name in ("preflight", WAIT) and text(node, "phase") in ("Skipped", "Omitted")
+        if name in STEPS and text(node, "type") not in ("Steps", "StepGroup", "Suspend") and not not_needed:
+            groups.setdefault((position(node), STEPS.index(name)), []).append(node)
+    return [(STEPS[step_index], nodes) for (_, step_index), nodes in sorted(groups.items())]
 
 
 def pods_of(workflow: Object) -> Iterator[tuple[str, Object]]:
     """Yield the step name and the Argo Pod node of each attempt, oldest first. The exit handler is left out."""
     for step, nodes in executions(workflow):
-        yield from ((step, pod) for pod in oldest_first(nodes) if text(pod, "type") == "Pod")
+        for node in oldest_first(nodes):
+            if text(node, "type") == "Pod":
+                yield step, node
 
 
 def nodes_of(workflow: Object) -> list[Object]:
@@ -117,21 +123,23 @@ def nodes_by_id(workflow: Object) -> Object:
     Argo compresses them (gzip, base64) if the Workflow would exceed 1 MiB. Raise Malformed if they cannot be unpacked
     or are offloaded to Argo's database: unreadable nodes must not be mistaken for none.
     """
-    packed = text(workflow, "status", "compressedNodes")
-    found = mapping(workflow, "status", "nodes") or (_unpacked(packed) if packed else {})
-    if not found and text(workflow, "status", "offloadNodeStatusVersion"):
+    compressed = text(workflow, "status", "compressedNodes")
+    nodes = mapping(workflow, "status", "nodes")
+    if not nodes and compressed:
+        nodes = _decompress(compressed)
+    if not nodes and text(workflow, "status", "offloadNodeStatusVersion"):
         raise Malformed(
             "the Workflow has its nodes in Argo's database, expected them in its status: set "
             "ALWAYS_OFFLOAD_NODE_STATUS=false in the workflow-controller"
         )
-    if not all(isinstance(node, dict) for node in found.values()):
+    if not all(isinstance(node, dict) for node in nodes.values()):
         raise Malformed(f"{describe(workflow)}: status.nodes has values that are not objects")
-    return found
+    return nodes
 
 
-def _unpacked(packed: str) -> Object:
+def _decompress(compressed: str) -> Object:
     try:
-        found = json.loads(gzip.decompress(base64.b64decode(packed)))
+        nodes = json.loads(gzip.decompress(base64.b64decode(compressed)))
     except gzip.BadGzipFile as error:  # Argo 4.1 can also use zstd and brotli
         raise Malformed(
             "status.compressedNodes of the Workflow: not gzip (unset WORKFLOW_COMPRESSION_ALGORITHM in the "
@@ -139,7 +147,7 @@ def _unpacked(packed: str) -> Object:
         ) from error
     except (ValueError, OSError, EOFError, zlib.error) as error:
         raise Malformed(f"status.compressedNodes of the Workflow: {error}, expected base64 of gzip of JSON") from error
-    return mapping({"nodes": found}, "nodes")
+    return mapping({"nodes": nodes}, "nodes")
 
 
 def step_of(retry: Object, nodes: Object) -> Step:
@@ -151,15 +159,15 @@ def step_of(retry: Object, nodes: Object) -> Step:
 
 def _step(name: str, nodes: list[Object]) -> Step:
     """Build a Step from its nodes. With a retryStrategy, a step is one Retry node plus one node per attempt."""
-    over = next((node for node in nodes if text(node, "type") == "Retry"), None)
-    attempts = oldest_first(node for node in nodes if node is not over)
-    last = attempts[-1] if attempts else over
+    retry = next((node for node in nodes if text(node, "type") == "Retry"), None)
+    attempts = oldest_first(node for node in nodes if node is not retry)
+    last = attempts[-1] if attempts else retry
     assert last is not None
     outputs = {text(row, "name"): text(row, "value") for row in items(last, "outputs", "parameters")}
     return Step(
         name=name,
-        phase=text(over or last, "phase"),
-        message=text(last, "message") or text(over or last, "message"),
+        phase=text(retry or last, "phase"),
+        message=text(last, "message") or text(retry or last, "message"),
         summary=outputs.get("summary", ""),
         decision=outputs.get("decision", ""),
         node=last,

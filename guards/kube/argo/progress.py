@@ -31,7 +31,6 @@ def count_as_one(cluster: ManagementCluster, namespace: str, node_id: str) -> No
     with suppress(KubeError):
         for _ in range(TRIES):
             with suppress(Conflict):
-                cluster.update(
-                    TASK_RESULT, namespace, cluster.get(TASK_RESULT, namespace, node_id) | {"progress": "1/1"}
-                )
+                result = cluster.get(TASK_RESULT, namespace, node_id)
+                cluster.update(TASK_RESULT, namespace, result | {"progress": "1/1"})
                 return

@@ -36,12 +36,19 @@ def stays(workflow: Object) -> Iterator[Queued]:
     nodes = nodes_of(workflow)
     for node in oldest_first(queue_nodes(nodes)):
         since = instant(node, "startedAt")
-        inside = oldest_first(each for each in nodes if text(each, "name").startswith(f"{text(node, 'name')}["))
-        until = instant(inside[0], "startedAt") if inside else instant(node, "finishedAt")
-        if since and (until - since >= NOTICEABLE if until else text(node, "synchronizationStatus", "waiting")):
+        prefix = text(node, "name") + "["
+        children = oldest_first(child for child in nodes if text(child, "name").startswith(prefix))
+        # The first child starts when the run gets its slot. A run that is stopped in the queue has none.
+        until = instant(children[0], "startedAt") if children else instant(node, "finishedAt")
+        if since is None:
+            continue
+        if until is None:
+            if text(node, "synchronizationStatus", "waiting"):
+                yield Queued(since, None)
+        elif until - since >= NOTICEABLE:
             yield Queued(since, until)
 
 
 def waiting_since(workflow: Object) -> datetime | None:
     """Return since when the run has been in the queue; None if it is not. Raises Malformed."""
-    return next((each.since for each in stays(workflow) if each.until is None), None)
+    return next((stay.since for stay in stays(workflow) if stay.until is None), None)

@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.core.rounds import Display, HookRun
 from guards.core.workflow_size import FULL
@@ -17,8 +18,15 @@ from guards.shared.remedies import Remedy
 from guards.shared.stages import MACHINE, NUMBER, POOL, REFERENCED, ROUNDS
 
 PHASES = {phase.template: phase for phase in Phase}
-_BAD = ("Failed", "Error")
+_FAILED = ("Failed", "Error")
 _IN_REFERENCE = re.compile(rf"\]\.{REFERENCED}[\[.(]")
+
+
+class _FailedHook(NamedTuple):
+    title: str
+    """The phase and the name, such as `afterMachine hook purge`."""
+    node: Object
+    """The Argo node of its last failed pod, or else its own."""
 
 
 def is_referenced(node: Object) -> bool:
@@ -41,21 +49,23 @@ def display_of(workflow: Object, nodes: Object) -> Display:
     """
     running = {template_of(node) for node in nodes.values() if text(node, "phase") in ("Pending", "Running")}
     stored = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
+    templates = frozenset(text(template, "name") for template in stored)
     # Argo creates the rounds together with the step, whose pod can start before either node is stored.
-    expected = running.isdisjoint(SCOPES) and any(text(each, "name") == ROUNDS for each in stored)
+    expected = running.isdisjoint(SCOPES) and ROUNDS in templates
+    failed_rounds = [node for node in _steps_nodes(nodes, MACHINE) if node["phase"] in _FAILED]
     return Display(
         active=expected or ROUNDS in running,
         shown=shown(nodes),
         hooks=tuple(hook_runs(nodes, text(workflow, "metadata", "name"))),
-        failed=frozenset(_number(input_of(n, NUMBER)) for n in _of_template(nodes, MACHINE) if n["phase"] in _BAD),
-        templates=frozenset(text(each, "name") for each in stored),
+        failed=frozenset(_round_number(node) for node in failed_rounds),
+        templates=templates,
         full=bool(text(workflow, "status", "compressedNodes")) and len(json.dumps(workflow)) > FULL,
     )
 
 
 def shown(nodes: Object) -> int:
     """Return the number of the latest round that Argo has started, or 0."""
-    return max((_number(input_of(node, NUMBER)) for node in _of_template(nodes, MACHINE)), default=0)
+    return max((_round_number(node) for node in _steps_nodes(nodes, MACHINE)), default=0)
 
 
 def pools_shown(nodes: Object) -> list[str]:
@@ -63,29 +73,32 @@ def pools_shown(nodes: Object) -> list[str]:
 
     Each pool is given as `control-plane` or `workers/NAME`.
     """
-    return sorted({input_of(node, POOL) for node in _of_template(nodes, MACHINE)})
+    return sorted({input_of(node, POOL) for node in _steps_nodes(nodes, MACHINE)})
 
 
-def supervisor_of(nodes: Object, sequence: str, step: str) -> Object:
+def supervisor_of(nodes: dict[str, Object], sequence: str, step: str) -> Object:
     """Return the Argo node of `step` (`control-plane` or `workers`). Empty until Argo has stored it.
 
     A Workflow can run this step several times, each time beside its own loop of rounds. `sequence` is the
     `id` input of the loop beside the wanted step.
     """
-    groups = {text(node, "boundaryID") for node in _of_template(nodes, ROUNDS) if input_of(node, "id") == sequence}
-    beside = (node for node in nodes.values() if text(node, "boundaryID") in groups and text(node, "type") == "Retry")
-    return next((node for node in beside if template_of(node) == step), {})
+    loops = [node for node in _steps_nodes(nodes, ROUNDS) if input_of(node, "id") == sequence]
+    parents = {text(loop, "boundaryID") for loop in loops}
+    for node in nodes.values():
+        is_sibling = text(node, "boundaryID") in parents
+        if is_sibling and text(node, "type") == "Retry" and template_of(node) == step:
+            return node
+    return {}
 
 
 def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
-    """Yield the result of each finished group of hooks in these Argo nodes. A group is, for example, one machine's
-    `beforeMachine` hooks.
+    """Yield the result of each finished group of hooks, such as one machine's `beforeMachine` hooks.
 
     If the Workflow's name is given as `run`, skip results that `argo resubmit --memoized` copied from another Workflow.
     """
     for node_id, node in nodes.items():
         phase = PHASES.get(template_of(node))
-        if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_BAD):
+        if phase is None or text(node, "type") != "Steps" or text(node, "phase") not in ("Succeeded", *_FAILED):
             continue
         call = input_of(node, CALL)
         values = values_in_call(call)
@@ -95,7 +108,7 @@ def hook_runs(nodes: Object, run: str = "") -> Iterator[HookRun]:
         results = {name: output(node, name) for name in names}
         failure, remedies = _failure(nodes, node_id, phase)
         yield HookRun(
-            round=_number(input_of(nodes.get(text(node, "boundaryID"), {}), NUMBER)),
+            round=_round_number(nodes.get(text(node, "boundaryID"), {})),
             phase=phase,
             names=names,
             failure=failure,
@@ -112,12 +125,15 @@ def _failure(nodes: Object, node_id: str, phase: Phase) -> tuple[str, tuple[Reme
     The `afterRollout` hooks continue after a failure, so the Argo node that contains them can succeed although a hook
     failed.
     """
-    node = nodes[node_id]
-    if (found := _failed_hook(nodes, node_id, phase)) is None:
-        return f"{phase} hooks failed ({text(node, 'message')})" if text(node, "phase") in _BAD else "", ()
-    hook, last = found
-    said = parse_refusal(output(last, OUTPUT)) or Refusal(one_line(text(last, "message")) or "no message", ())
-    return f"{hook} failed ({said.cause})", said.remedies
+    if hook := _failed_hook(nodes, node_id, phase):
+        refusal = parse_refusal(output(hook.node, OUTPUT))
+        if refusal is None:
+            refusal = Refusal(one_line(text(hook.node, "message")) or "no message", ())
+        return f"{hook.title} failed ({refusal.cause})", refusal.remedies
+    group = nodes[node_id]
+    if text(group, "phase") in _FAILED:
+        return f"{phase} hooks failed ({text(group, 'message')})", ()
+    return "", ()
 
 
 def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
@@ -125,30 +141,49 @@ def first_failed_hook(nodes: Object) -> tuple[str, str] | None:
 
     None if no hook has failed, or if that hook is a storage step, which states its cause itself.
     """
-    groups = (key for key, node in nodes.items() if template_of(node) in PHASES and text(node, "type") == "Steps")
-    failed = filter(None, (_failed_hook(nodes, key, PHASES[template_of(nodes[key])]) for key in groups))
-    hook, last = min(failed, key=lambda each: text(each[1], "startedAt"), default=("", {}))
-    return (hook, text(last, "id")) if text(last, "type") == "Pod" and not parse_refusal(output(last, OUTPUT)) else None
-
-
-def _failed_hook(nodes: Object, node_id: str, phase: Phase) -> tuple[str, Object] | None:
-    """Return the hook that failed in this hook phase, and the Argo node of its last failed pod or else its own."""
-    node = nodes[node_id]
-    if text(node, "phase") not in _BAD and phase is not Phase.AFTER_ROLLOUT:
+    failed = []
+    for node_id, node in nodes.items():
+        phase = PHASES.get(template_of(node))
+        if phase is None or text(node, "type") != "Steps":
+            continue
+        if hook := _failed_hook(nodes, node_id, phase):
+            failed.append(hook)
+    if not failed:
         return None
-    inside = [each for each in nodes.values() if text(each, "name").startswith(f"{text(node, 'name')}[")]
-    steps = (each for each in inside if text(each, "boundaryID") == node_id and text(each, "type") != "StepGroup")
-    failed = (each for each in steps if text(each, "phase") in _BAD and not text(each, "name").endswith(")"))
-    if (hook := next(failed, None)) is None:
+    first = min(failed, key=lambda hook: text(hook.node, "startedAt"))
+    if text(first.node, "type") != "Pod" or parse_refusal(output(first.node, OUTPUT)):
         return None
-    pods = (each for each in inside if text(each, "name").startswith(text(hook, "name")) and each["type"] == "Pod")
-    last = max(pods, key=lambda each: (text(each, "phase") in _BAD, text(each, "startedAt")), default=hook)
-    return f"{phase} hook {text(hook, 'name').rpartition('.')[2]}", last
+    return first.title, text(first.node, "id")
 
 
-def _of_template(nodes: Object, name: str) -> list[Object]:
+def _failed_hook(nodes: Object, group_id: str, phase: Phase) -> _FailedHook | None:
+    """Return the hook that failed in this group of hooks, or None."""
+    group = nodes[group_id]
+    if text(group, "phase") not in _FAILED and phase is not Phase.AFTER_ROLLOUT:
+        return None
+    prefix = text(group, "name") + "["
+    descendants = [node for node in nodes.values() if text(node, "name").startswith(prefix)]
+    hook = next((node for node in descendants if _is_failed_step(node, group_id)), None)
+    if hook is None:
+        return None
+
+    name = text(hook, "name")
+    pods = [node for node in descendants if text(node, "name").startswith(name) and node["type"] == "Pod"]
+    last_failed = max(pods, key=lambda pod: (text(pod, "phase") in _FAILED, text(pod, "startedAt")), default=hook)
+    return _FailedHook(f"{phase} hook {name.rpartition('.')[2]}", last_failed)
+
+
+def _is_failed_step(node: Object, group_id: str) -> bool:
+    if text(node, "boundaryID") != group_id or text(node, "type") == "StepGroup":
+        return False
+    is_attempt = text(node, "name").endswith(")")  # such as `purge(0)`, whose retry may have succeeded
+    return text(node, "phase") in _FAILED and not is_attempt
+
+
+def _steps_nodes(nodes: Object, name: str) -> list[Object]:
     return [node for node in nodes.values() if template_of(node) == name and text(node, "type") == "Steps"]
 
 
-def _number(value: str) -> int:
+def _round_number(node: Object) -> int:
+    value = input_of(node, NUMBER)
     return int(value) if value.isdecimal() else 0

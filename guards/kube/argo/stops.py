@@ -1,4 +1,4 @@
-"""Call a stop a stop. Argo itself reports only a failed step, or none at all."""
+"""Report a stopped run as stopped. Argo itself reports only a failed step, or none at all."""
 
 from dataclasses import replace
 

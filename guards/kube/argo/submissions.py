@@ -11,7 +11,7 @@ _REPEATABLE = frozenset(knob.name for knob in ASKED if knob.name not in OF_ONE_R
 
 
 def submission_of(workflow: Object, generation: str) -> Submission:
-    """`generation` is the run's parameter `tcpGeneration`. Raises Malformed."""
+    """Return how the run was submitted. `generation` is its parameter `tcpGeneration`. Raises Malformed."""
     arguments = {}
     for row in items(workflow, "spec", "arguments", "parameters"):
         if text(row, "name") in _REPEATABLE and text(row, "value"):
@@ -26,7 +26,10 @@ def submission_of(workflow: Object, generation: str) -> Submission:
 
 
 def origin_of(workflow: Object, generation: str) -> Origin:
-    """The Sensors of earlier releases mark no run. A triggered run is one with a generation and no sign of a person."""
+    """Return who has started the run.
+
+    The Sensors of earlier releases mark no run, so a triggered run is one with a generation and no sign of a person.
+    """
     submitter = annotation(workflow, SUBMITTED_BY) or ""
     # Resubmit copies the annotations and the arguments, but generates the name.
     is_by_hand = text(workflow, "metadata", "generateName") or any(label(workflow, key) for key in _SET_FOR_A_PERSON)

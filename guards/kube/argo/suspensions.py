@@ -14,9 +14,7 @@ from guards.shared.suspension import APPROVAL, INDEFINITE, RELEASED, RULE_KEY, S
 
 @dataclass(frozen=True, slots=True)
 class Suspension:
-    """A pause in a run: an active Argo Suspend node, or a `wait` step that is waiting for a window
-    or a health check.
-    """
+    """A pause in a run: an active Argo Suspend node, or a `wait` step that waits for a window or a health check."""
 
     step: str
     reason: str
@@ -34,7 +32,9 @@ class Suspension:
         """The ID of the rule for which the run waits."""
         if self.needs_approval:
             return "approval"
-        return self.key.removeprefix(RULE_KEY) if self.key.startswith(RULE_KEY) else legacy.rule_of(self.reason)
+        if self.key.startswith(RULE_KEY):
+            return self.key.removeprefix(RULE_KEY)
+        return legacy.rule_of(self.reason)
 
     @property
     def spec(self) -> str:
@@ -47,20 +47,23 @@ class Suspension:
 
 def is_active(node: Object) -> bool:
     """Return whether this Argo node is a running Suspend node that waits for an approval or a maintenance window."""
-    return _is_wait(node) and text(node, "phase") == "Running"
+    return _is_suspend_node(node) and text(node, "phase") == "Running"
 
 
 def active(workflow: Object) -> Suspension | None:
     """Return the run's current suspension, or None if it has none or is being stopped. Raises Malformed."""
     if text(workflow, "spec", "shutdown"):
         return None
-    nodes, released = nodes_of(workflow), _released(workflow)
+    nodes = nodes_of(workflow)
+    cancelled = _cancelled_requests(workflow)
     for node in nodes:
-        if is_active(node) and input_of(node, "id") not in released:
+        if is_active(node) and input_of(node, "id") not in cancelled:
             return _suspension(text(node, "templateName"), node, watched=bool(input_of(node, "id")))
-    running = (node for node in nodes if _is_waiting(node) and text(node, "phase") == "Running")
-    timed = next((node for node in running if input_of(node, SUSPEND) != INDEFINITE), None)
-    return _suspension(WAIT, timed, watched=True) if timed else None
+    for node in nodes:
+        is_running = _is_waiting_group(node) and text(node, "phase") == "Running"
+        if is_running and input_of(node, SUSPEND) != INDEFINITE:
+            return _suspension(WAIT, node, watched=True)
+    return None
 
 
 def _suspension(step: str, node: Object, *, watched: bool) -> Suspension:
@@ -72,10 +75,16 @@ def approved(workflow: Object, without: str = "") -> frozenset[str]:
 
     To ignore one approval request, pass the ID of its Argo Suspend node as `without`.
     """
-    void = _released(workflow).union(filter(None, [without]))
-    asked = (node for node in nodes_of(workflow) if _is_approval(node) and not _is_copy(node, workflow))
-    resumed = (node for node in asked if text(node, "phase") == "Succeeded" and input_of(node, "id") not in void)
-    return frozenset(stop for node in resumed for stop in input_of(node, "key").split())
+    ignored = _cancelled_requests(workflow)
+    if without:
+        ignored.add(without)
+    approvals: set[str] = set()
+    for node in nodes_of(workflow):
+        if not _is_approval(node) or _is_copy(node, workflow):
+            continue
+        if text(node, "phase") == "Succeeded" and input_of(node, "id") not in ignored:
+            approvals.update(input_of(node, "key").split())
+    return frozenset(approvals)
 
 
 def requested(workflow: Object) -> Approval | None:
@@ -84,8 +93,10 @@ def requested(workflow: Object) -> Approval | None:
     Raises Malformed.
     """
     nodes = nodes_of(workflow)
-    inside = text(max(filter(_is_waiting, nodes), key=position, default={}), "name") + "["
-    node = next((each for each in nodes if _is_approval(each) and text(each, "name").startswith(inside)), None)
+    latest_wait = max(filter(_is_waiting_group, nodes), key=position, default={})
+    prefix = text(latest_wait, "name") + "["
+    approvals = filter(_is_approval, nodes)
+    node = next((approval for approval in approvals if text(approval, "name").startswith(prefix)), None)
     if node is None:
         return None
     phase = text(node, "phase")
@@ -94,7 +105,7 @@ def requested(workflow: Object) -> Approval | None:
         input_of(node, "key"),
         resumed=phase == "Succeeded",
         rejected=phase in ("Failed", "Error") and not text(workflow, "spec", "shutdown"),
-        void=input_of(node, "id") in _released(workflow) or _is_copy(node, workflow),
+        void=input_of(node, "id") in _cancelled_requests(workflow) or _is_copy(node, workflow),
     )
 
 
@@ -103,18 +114,21 @@ def can_suspend(workflow: Object) -> bool:
 
     A template without them would treat a suspended step as finished.
     """
-    names = {text(each, "name") for each in items(workflow, "status", "storedWorkflowTemplateSpec", "templates")}
+    templates = items(workflow, "status", "storedWorkflowTemplateSpec", "templates")
+    names = {text(template, "name") for template in templates}
     return not names or WINDOW in names or names >= {WAIT, WAITING}
 
 
-def _released(workflow: Object) -> set[str]:
+def _cancelled_requests(workflow: Object) -> set[str]:
     """Return the IDs of the approval requests that the run's own `wait` step cancelled. They do not count as approved.
 
     The IDs come from the outputs of the step's attempts. `argo retry` can delete an attempt, so the latest ID is also
     read from the Workflow's global outputs.
     """
     attempts = (node for node in nodes_of(workflow) if text(node, "templateName") == WAIT)
-    return {output(each, RELEASED) for each in (*attempts, mapping(workflow, "status"))} - {""}
+    request_ids = {output(attempt, RELEASED) for attempt in attempts}
+    request_ids.add(output(mapping(workflow, "status"), RELEASED))
+    return request_ids - {""}
 
 
 def _is_copy(node: Object, workflow: Object) -> bool:
@@ -122,15 +136,15 @@ def _is_copy(node: Object, workflow: Object) -> bool:
     return input_of(node, "run") != text(workflow, "metadata", "uid")
 
 
-def _is_waiting(node: Object) -> bool:
+def _is_waiting_group(node: Object) -> bool:
     return text(node, "type") == "Steps" and text(node, "templateName") == WAITING
 
 
 def _is_approval(node: Object) -> bool:
-    return _is_wait(node) and text(node, "templateName") == APPROVAL
+    return _is_suspend_node(node) and text(node, "templateName") == APPROVAL
 
 
-def _is_wait(node: Object) -> bool:
+def _is_suspend_node(node: Object) -> bool:
     return text(node, "type") == "Suspend" and text(node, "templateName") in (APPROVAL, WINDOW)
 
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from guards.kube.argo.event_output import output
 from guards.kube.argo.nodes import executions, oldest_first, pods_of
@@ -16,47 +17,54 @@ OUTPUT = "timeline"
 NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
 
 
+class LogLine(NamedTuple):
+    at: datetime | None
+    """None for a note that lines are missing."""
+    step: str
+    text: str
+
+
 def lines(workflow: Object, uid: str) -> Iterator[str]:
     """Yield a heading and the log lines for each attempt of each step, oldest first.
 
     Yield nothing if the Workflow's UID is not `uid`.
     """
-    for step, attempts in executions(workflow) if text(workflow, "metadata", "uid") == uid else ():
+    if text(workflow, "metadata", "uid") != uid:
+        return
+    for step, attempts in executions(workflow):
         pods = oldest_first(node for node in attempts if text(node, "type") == "Pod")
         for number, node in enumerate(pods, 1):
             yield _heading(f"{step}, attempt {number} of {len(pods)}", node)
-            yield from said_by(node)
+            yield from _stored_lines(node)
         if not pods:
             yield _heading(step, attempts[0])
-    for each in stays(workflow) if text(workflow, "metadata", "uid") == uid else ():
-        yield f"--- queue, {each.since:%Y-%m-%dT%H:%M:%SZ}, {each}"
+    for stay in stays(workflow):
+        yield f"--- queue, {stay.since:%Y-%m-%dT%H:%M:%SZ}, {stay}"
 
 
-def _heading(what: str, node: Object) -> str:
-    parts = (what, text(node, "startedAt"), text(node, "phase"), text(node, "message"))
+def _heading(title: str, node: Object) -> str:
+    parts = (title, text(node, "startedAt"), text(node, "phase"), text(node, "message"))
     return "--- " + ", ".join(filter(None, parts))
 
 
-def said_by(node: Object) -> list[str]:
-    """Return the log lines that one pod of a step stored in its Argo node, or a note that explains why they are
-    missing.
-    """
+def _stored_lines(node: Object) -> list[str]:
+    """Return the log lines that one pod stored in its Argo node, or a note that explains why they are missing."""
     return output(node, OUTPUT).splitlines() or [NOTHING]
 
 
-def log_of(workflow: Object) -> Iterator[tuple[datetime | None, str, str]]:
-    """Yield the time, step and text of each log line. A line without a time marks missing lines. Raises Malformed."""
-    began = created(workflow)
+def log_of(workflow: Object) -> Iterator[LogLine]:
+    """Yield the log lines of all steps, oldest first. Raises Malformed."""
+    created_at = created(workflow)
     for step, pod in pods_of(workflow):
-        for row in said_by(pod):
-            at, line = _stamped(row, began)
-            yield at, step, line
+        for row in _stored_lines(pod):
+            at, line = _split_timestamp(row, created_at)
+            yield LogLine(at, step, line)
 
 
-def _stamped(row: str, began: datetime) -> tuple[datetime | None, str]:
-    if found := _STAMPED.fullmatch(row):
-        month, day, hour, minute, second = map(int, found.groups()[:5])
-        year = began.year + round((began.month - month) / 12)  # a run may last over the turn of the year
+def _split_timestamp(row: str, created_at: datetime) -> tuple[datetime | None, str]:
+    if match := _STAMPED.fullmatch(row):
+        month, day, hour, minute, second = map(int, match.groups()[:5])
+        year = created_at.year + round((created_at.month - month) / 12)  # a run may last over the turn of the year
         with suppress(ValueError):
-            return datetime(year, month, day, hour, minute, second, tzinfo=UTC), found[6]
+            return datetime(year, month, day, hour, minute, second, tzinfo=UTC), match[6]
     return None, row

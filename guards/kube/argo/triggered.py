@@ -14,7 +14,8 @@ ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
 
 def triggered_run(name: str, namespace: str, values: Mapping[str, str], instance_id: str | None = None) -> Object:
     """Build the Workflow to submit when a control plane changes. `values` has a value for each name in ARGUMENTS."""
-    return run_workflow({"name": name}, namespace, {each: values[each] for each in ARGUMENTS}, instance_id)
+    arguments = {parameter: values[parameter] for parameter in ARGUMENTS}
+    return run_workflow({"name": name}, namespace, arguments, instance_id)
 
 
 def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], instance_id: str | None) -> Object:
@@ -24,12 +25,12 @@ def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], i
     `arguments` take their defaults from the WorkflowTemplate.
     """
     scope = arguments.get("scope", Scope.ALL.value)
-    described = run_metadata(arguments["clusterName"], arguments["clusterNamespace"], scope)
-    described["labels"] |= instance_labels(instance_id)
+    metadata = run_metadata(arguments["clusterName"], arguments["clusterNamespace"], scope)
+    metadata["labels"] |= instance_labels(instance_id)
     return {
         "apiVersion": f"{ARGO}/{WORKFLOW.versions[0]}",
         "kind": WORKFLOW.name,
-        "metadata": {**naming, "namespace": namespace, **described},
+        "metadata": {**naming, "namespace": namespace, **metadata},
         "spec": {
             "workflowTemplateRef": {"name": WORKFLOW_TEMPLATE},
             "arguments": {"parameters": [{"name": name, "value": value} for name, value in arguments.items()]},
@@ -39,5 +40,5 @@ def run_workflow(naming: Object, namespace: str, arguments: Mapping[str, str], i
 
 def undeclared(template: Object, arguments: Mapping[str, str]) -> list[str]:
     """Return the arguments that the WorkflowTemplate does not declare, which Argo would silently ignore."""
-    known = {text(row, "name") for row in items(template, "spec", "arguments", "parameters")}
-    return [name for name in arguments if name not in known]
+    declared = {text(row, "name") for row in items(template, "spec", "arguments", "parameters")}
+    return [name for name in arguments if name not in declared]

@@ -26,7 +26,8 @@ def _read(workflow: Object) -> tuple[str, UnfinishedRun] | None:
     phase = text(workflow, "status", "phase") or "Pending"
     if phase not in ("Pending", "Running"):
         return None
-    moved_at, is_queued = created(workflow), False
+    moved_at = created(workflow)
+    is_queued = False
     with suppress(Malformed):  # one Workflow with unreadable nodes must not hide the runs of the other Clusters
         is_queued = waiting_since(workflow) is not None
         for _, nodes in executions(workflow):
@@ -39,4 +40,6 @@ def _read(workflow: Object) -> tuple[str, UnfinishedRun] | None:
         is_in_the_fleets_queue=is_queued,
         moved_at=moved_at,
     )
-    return f"{label(workflow, f'{MARK}namespace')}/{label(workflow, f'{MARK}cluster')}", run
+    namespace = label(workflow, f"{MARK}namespace")
+    cluster = label(workflow, f"{MARK}cluster")
+    return f"{namespace}/{cluster}", run

@@ -24,8 +24,8 @@ CANNOT_START = "its pod cannot start: "
 _TIMED_OUT = re.compile(r"^timeout$|(specified|exceeded its) deadline")
 _HOOK = re.compile(rf"\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
 _STARTING = ("", "PodInitializing", "ContainerCreating")
-_OF_THE_POD = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
-_OF_A_CONTAINER = ("Failed", "InspectFailed", "ErrImageNeverPull")
+_POD_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
+_CONTAINER_FAILURES = ("Failed", "InspectFailed", "ErrImageNeverPull")
 
 
 class Lister(Protocol):
@@ -53,12 +53,19 @@ def with_causes(cluster: Lister | None, workflow: Object, wanted: Callable[[Obje
     except KubeError:
         events = []
     for key, node in suspects.items():
-        name, _, number = key.rpartition("-")  # a pod's name may have the template's between these
-        own = [each for each in events if each.pod.startswith(name) and each.pod.endswith(f"-{number}")]
-        shown = text(node, "message") if text(node, "phase") == "Pending" else ""
-        if (cause := max(_unresolved(own), key=len, default=shown)) not in _STARTING:
-            nodes = nodes | {key: node | {"message": CANNOT_START + printable(cause, 400)}}
+        cause = _cause(key, node, events)
+        if cause not in _STARTING:
+            explained = node | {"message": CANNOT_START + printable(cause, 400)}
+            nodes = nodes | {key: explained}
     return workflow | {"status": workflow["status"] | {"nodes": nodes}}
+
+
+def _cause(node_id: str, node: Object, events: list[_Event]) -> str:
+    """Return the most detailed warning that still applies to the node's pod, or else Argo's message."""
+    name, _, number = node_id.rpartition("-")  # a pod's name may have the template's between these
+    pod_events = [event for event in events if event.pod.startswith(name) and event.pod.endswith(f"-{number}")]
+    argo_message = text(node, "message") if text(node, "phase") == "Pending" else ""
+    return max(_unresolved_warnings(pod_events), key=len, default=argo_message)
 
 
 def is_hook(node: Object) -> bool:
@@ -72,10 +79,13 @@ def is_failed_hook(node: Object) -> bool:
 def unscheduled_hook(workflow: Object, nodes: Object, now: datetime) -> str:
     """Describe a hook whose pod has no Node after its timeout, which only a kubelet enforces. Empty if none has."""
     spec = mapping(workflow, "status", "storedWorkflowTemplateSpec")
-    templates = {text(each, "name"): each for each in items(spec, "templates")}
-    for node in (each for each in nodes.values() if is_hook(each) and not text(each, "hostNodeName")):
-        own = mapping(spec, "templateDefaults") if is_referenced(node) else templates.get(node["templateName"], {})
-        limit, hook = str(own.get("activeDeadlineSeconds")), _HOOK.search(text(node, "name"))
+    templates = {text(template, "name"): template for template in items(spec, "templates")}
+    for node in nodes.values():
+        if not is_hook(node) or text(node, "hostNodeName"):
+            continue
+        template = mapping(spec, "templateDefaults") if is_referenced(node) else templates.get(node["templateName"], {})
+        limit = str(template.get("activeDeadlineSeconds"))
+        hook = _HOOK.search(text(node, "name"))
         if hook and limit.isdecimal() and pending_for(node, now).total_seconds() > int(limit):
             cause = printable(text(node, "message"), 400) or "it is not scheduled"
             return f"{PHASES[hook[1]]} hook {hook[2]} failed ({CANNOT_START}{cause})"
@@ -84,8 +94,11 @@ def unscheduled_hook(workflow: Object, nodes: Object, now: datetime) -> str:
 
 def pending_for(node: Object, now: datetime) -> timedelta:
     """Return for how long a node's pod has been waiting to start. Zero for any other node."""
-    waits = (text(node, "type"), text(node, "phase")) == ("Pod", "Pending") and not node.get("synchronizationStatus")
-    return now - since if waits and (since := instant(node, "startedAt")) else timedelta(0)
+    is_pending_pod = text(node, "type") == "Pod" and text(node, "phase") == "Pending"
+    if not is_pending_pod or node.get("synchronizationStatus"):  # a node that waits for a lock has no pod yet
+        return timedelta(0)
+    since = instant(node, "startedAt")
+    return now - since if since else timedelta(0)
 
 
 def _may_not_have_started(node: Object) -> bool:
@@ -98,16 +111,21 @@ def _event(item: Object) -> _Event:
     return _Event(pod, text(item, "regarding", "fieldPath"), text(item, "reason"), text(item, "note"))
 
 
-def _unresolved(events: list[_Event]) -> Iterable[str]:
+def _unresolved_warnings(events: list[_Event]) -> Iterable[str]:
     """Yield the warnings about a step of starting a pod that it has not got past since."""
-    started = {each.container for each in events if each.reason == "Started"}
-    pulled = {each.container for each in events if each.reason == "Pulled"}
-    scheduled = any(each.reason == "Scheduled" for each in events)
-    for each in events:
-        past = started | pulled if re.search("pull", each.note, re.IGNORECASE) else started
-        if (
-            (each.reason == "FailedScheduling" and not scheduled)
-            or (each.reason in _OF_THE_POD and not any(other.container for other in events))
-            or (each.reason in _OF_A_CONTAINER and each.container not in past)
-        ):
-            yield each.note
+    started = {event.container for event in events if event.reason == "Started"}
+    pulled = {event.container for event in events if event.reason == "Pulled"}
+    scheduled = any(event.reason == "Scheduled" for event in events)
+    has_containers = any(event.container for event in events)
+    for event in events:
+        if event.reason == "FailedScheduling":
+            is_resolved = scheduled
+        elif event.reason in _POD_FAILURES:
+            is_resolved = has_containers
+        elif event.reason in _CONTAINER_FAILURES:
+            is_about_pull = "pull" in event.note.lower()
+            is_resolved = event.container in started or (is_about_pull and event.container in pulled)
+        else:
+            continue
+        if not is_resolved:
+            yield event.note

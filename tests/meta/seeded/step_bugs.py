@@ -30,7 +30,7 @@ BUGS = (
         "mutex=models.Mutex(namespace=LOCK_NAMESPACE, name=CLUSTER)", "tests/workflows/manifests/test_promises.py::test_workflow_template_has_one_mutex_per_cluster"),
     Bug("output-without-default", "workflows/manifests/steps.py", "/{name}\", default=default)", "/{name}\")",
         "tests/workflows/manifests/test_promises.py::test_every_step_output_parameter_has_a_default"),
-    Bug("nodes-stay-packed", "guards/kube/argo/nodes.py", "or (_unpacked(packed) if packed else {})", "or {}",
+    Bug("nodes-stay-packed", "guards/kube/argo/nodes.py", "nodes = _decompress(compressed)", "nodes = {}",
         "tests/workflows/submission/test_follow.py::test_submit_wait_reads_the_result_of_a_workflow_whose_status_argo_has_compressed"),
     Bug("broken-nodes-are-none", "guards/kube/argo/nodes.py", "raise Malformed(f\"status.compressedNodes", "return {}\n        raise Malformed(f\"status.compressedNodes",
         TIMELINE + "test_corrupt_compressed_nodes_field_in_the_workflow_status_raises_a_malformed_error"),

@@ -43,7 +43,7 @@ BUGS = (
     Bug("name-ends-in-a-dot-at-the-sensor", TRIGGER, ' | trimSuffix "." }}', " }}", AGREE),
     Bug("name-is-another-one", NAMING, ".removesuffix('-').removesuffix('.')", ".rstrip('-.')", T + "test_triggered_workflow_name_is_unchanged_from_previous_release"),
     Bug("dots-in-keys", TRIGGER, 'key.replace(".", r"\\.")', "key", T + "test_argo_events_sensor_and_periodic_resync_create_identical_workflows"),
-    Bug("postponed-without-a-word", TRIGGERED, ", **described}", "}", T + "test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines"),
+    Bug("postponed-without-a-word", TRIGGERED, ", **metadata}", "}", T + "test_trigger_creates_a_workflow_with_the_labels_and_annotations_that_the_template_defines"),
     Bug("name-of-a-float", TRIGGER, " | int64 }}", " }}", T + "test_large_control_plane_generation_number_appears_as_a_plain_integer_in_the_workflow_name"),
     Bug("arguments-shifted", TRIGGER, "for place, argument in enumerate(ARGUMENTS)", "for place, argument in enumerate(KEYS, 1)",
         T + "test_sensor_fills_each_workflow_argument_from_the_matching_event_field"),

@@ -1,0 +1,60 @@
+"""Find the failure of a step that the user has added to the WorkflowTemplate."""
+
+import re
+
+from guards.kube.argo.nodes import FAILED, STEPS, nodes_by_id, oldest_first
+from guards.kube.argo.rounds import template_of
+from guards.kube.fields import text
+from guards.kube.ports import Object
+from guards.shared.stages import ENDING, ROUNDS
+from guards.shared.trials import TRIALS
+
+_BUILT_IN = re.compile(rf"\]\.({ROUNDS}|{TRIALS}|talosctl)\[|\.onExit")
+"""Matches the Argo nodes to skip when searching for a failed step that the user added to the Workflow.
+
+These are the exit handler, and the steps that run hooks and display progress. Failures of hook and progress steps are
+handled by the `control-plane` or `workers` step.
+"""
+
+_DOES_WORK = ("Pod", "Retry", "HTTP", "Plugin")
+"""The Argo node types that can fail on their own.
+
+A node that only groups others, such as Steps, just repeats their failure.
+"""
+
+
+def failed_added_step(workflow: Object) -> Object | None:
+    """Return the Argo node of the added step whose failure has ended the run, or None.
+
+    A failure is ignored if the Workflow's entrypoint succeeded anyway, or is still running its last step.
+    """
+    nodes = nodes_by_id(workflow)
+    if _has_reached_its_end(nodes, text(workflow, "metadata", "name")):
+        return None
+
+    # Only its Retry node shows whether a step has failed for good, so single attempts do not count.
+    attempt_ids: set[str] = set()
+    for node in nodes.values():
+        if text(node, "type") == "Retry":
+            attempt_ids.update(node.get("children") or ())
+
+    failed = []
+    for node_id, node in nodes.items():
+        if text(node, "phase") in FAILED and node_id not in attempt_ids and _is_added(node):
+            failed.append(node)
+    if not failed:
+        return None
+    return oldest_first(failed)[-1]  # the run went on after earlier failures
+
+
+def _has_reached_its_end(nodes: Object, workflow_name: str) -> bool:
+    entrypoint: Object = next((node for node in nodes.values() if text(node, "name") == workflow_name), {})
+    phase = text(entrypoint, "phase")
+    is_ending = any(template_of(node) == ENDING and text(node, "type") == "Steps" for node in nodes.values())
+    return phase == "Succeeded" or (is_ending and phase not in FAILED)
+
+
+def _is_added(node: Object) -> bool:
+    if text(node, "type") not in _DOES_WORK or text(node, "templateName") in STEPS:
+        return False
+    return not _BUILT_IN.search(text(node, "name"))
