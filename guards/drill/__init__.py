@@ -1,1 +1,1 @@
-"""Find out before the first machine goes: the steps of a drill, and the verdict on the trials of a drill or a run."""
+"""Try a run's checks and hooks before any machine is removed: the steps of a drill, and the verdict on the trials."""

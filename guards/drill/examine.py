@@ -1,6 +1,6 @@
 """The subcommand `drill`: evaluate once, from a pod, what a run would, and send a test notification. It only reads."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 
@@ -33,15 +33,15 @@ from guards.runner.notifier import Receiver
 from guards.shared.check_specs import decode
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import CALL
-from guards.shared.preconditions import PER_MACHINE, is_waived, parse_probes
+from guards.shared.preconditions import PER_MACHINE, Probe, is_waived, parse_probes
 from guards.shared.sentences import advised
 from guards.shared.trials import ROWS
 from guards.shared.workload_access import KUBECONFIGS, connected_key
 from guards.workloads.monitor import sessions_of
 from guards.workloads.reader import require_access
 
-AT_ONCE = 4
-MOST = 5
+PARALLEL_CHECKS = 4
+MAX_CAUSES = 5
 """The number of causes that one precondition's row lists."""
 CONNECT = "capi-rollout connect"
 
@@ -64,10 +64,11 @@ class Drill:
             rows = [self._cluster(snapshot), *self._preconditions(snapshot)]
             journal.outputs({CALL: trial_call(snapshot, self.parameters, drill=True)})
         except KubeError as error:
-            command = "kubectl apply -k overlay/management/capi-rollout" if isinstance(error, Forbidden) else ""
-            seen = f"{error}; so no precondition or hook was tried"
-            rows = [DrillRow("cluster", "bad", seen, command or "capi-rollout doctor")]
-        with ThreadPoolExecutor(AT_ONCE) as threads:
+            command = "capi-rollout doctor"
+            if isinstance(error, Forbidden):
+                command = "kubectl apply -k overlay/management/capi-rollout"
+            rows = [DrillRow("cluster", "bad", f"{error}; so no precondition or hook was tried", command)]
+        with ThreadPoolExecutor(PARALLEL_CHECKS) as threads:
             rows += threads.map(self._check, self.checks)
         rows.append(self._notification())
         journal.outputs({ROWS: encode_rows(rows)})
@@ -77,44 +78,60 @@ class Drill:
     def _cluster(self, snapshot: Snapshot) -> DrillRow:
         mode = "enforce mode" if self.parameters.enforce else "watch mode, which has no preconditions, checks or hooks"
         name = f"{snapshot.cluster.namespace}/{snapshot.cluster.name}"
-        if refusal := next(
-            provider_fits(Poll(snapshot, RunState(started_at=snapshot.taken_at), self.parameters)), None
-        ):
+        refusal = next(provider_fits(self._first_poll(snapshot)), None)
+        if refusal:
             return DrillRow("cluster", "bad", str(refusal), "capi-rollout doctor")
         return DrillRow("cluster", "good", f"read {name} with {len(snapshot.machines)} machines; {mode}")
+
+    def _first_poll(self, snapshot: Snapshot) -> Poll:
+        return Poll(snapshot, RunState(started_at=snapshot.taken_at), self.parameters)
 
     def _preconditions(self, snapshot: Snapshot) -> Iterator[DrillRow]:
         """Yield a row for each enabled probe, as if every pool were to be replaced, and for each other unmet rule."""
         if not self.parameters.enforce:
             return
         probes = parse_probes(self.parameters.preconditions)
-        probed = Prober(self.cluster, self.parameters, probes, self.tools, every_pool=True).with_results(snapshot)
-        for probe, outcomes in probed.probed.outcomes.items():
-            item = f"precondition {probe}"
-            left = [each for each in outcomes if not is_waived(self.parameters.waive, each.rule, each.name)]
-            # A warning about storage is no guess: the rule was evaluated, and is met.
-            risks = [each for each in left if each.is_warning and probe in PER_MACHINE]
-            left = [each for each in left if each not in risks]
-            if held := [_cause(each) for each in left if each.status is not Status.SKIPPED]:
-                yield DrillRow(item, "bad", _few(held), self._next(held[0], "plan"))
-            elif left:
-                yield DrillRow(item, "unknown", _few([f"not checked: {e.text}" for e in left]), self._next("", "plan"))
-            elif risks:
-                warnings = [f"warning: {advised(risk.text, risk.remedies)}" for risk in risks]
-                yield DrillRow(item, "good", f"met for every pool\n{_few(warnings)}")
+        prober = Prober(self.cluster, self.parameters, probes, self.tools, every_pool=True)
+        snapshot = prober.with_results(snapshot)
+        for probe, outcomes in snapshot.probed.outcomes.items():
+            yield self._probe(probe, outcomes)
+        for outcome in unmet(self._first_poll(snapshot)):
+            has_probe = any(outcome.rule in rules for rules in RULES_OF.values())
+            if not has_probe:
+                yield DrillRow(f"precondition {outcome.rule}", "bad", finding(outcome).text, self._next_command("plan"))
+
+    def _probe(self, probe: Probe, outcomes: Sequence[Unmet]) -> DrillRow:
+        failures = []
+        skipped = []
+        warnings = []
+        for outcome in outcomes:
+            if is_waived(self.parameters.waive, outcome.rule, outcome.name):
+                continue
+            if outcome.is_warning and probe in PER_MACHINE:
+                # A warning about storage is no guess: the rule was evaluated, and is met.
+                warnings.append(f"warning: {advised(outcome.text, outcome.remedies)}")
+            elif outcome.status is Status.SKIPPED:
+                skipped.append(f"not checked: {outcome.text}")
             else:
-                yield DrillRow(item, "good", "met for every pool" + (f"; {len(outcomes)} waived" if outcomes else ""))
-        of_probes = {rule for rules in RULES_OF.values() for rule in rules}
-        for each in unmet(Poll(probed, RunState(started_at=snapshot.taken_at), self.parameters)):
-            if each.rule not in of_probes:
-                yield DrillRow(f"precondition {each.rule}", "bad", finding(each).text, self._next("", "plan"))
+                failures.append(_cause(outcome))
+
+        item = f"precondition {probe}"
+        if failures:
+            return DrillRow(item, "bad", _list_causes(failures), self._next_command("plan", failures[0]))
+        if skipped:
+            return DrillRow(item, "unknown", _list_causes(skipped), self._next_command("plan"))
+        if warnings:
+            return DrillRow(item, "good", f"met for every pool\n{_list_causes(warnings)}")
+        if outcomes:
+            return DrillRow(item, "good", f"met for every pool; {len(outcomes)} waived")
+        return DrillRow(item, "good", "met for every pool")
 
     def _check(self, item: str) -> DrillRow:
         outcome = self.checks[item]()
         if outcome.state is State.PASSING:
             return DrillRow(item, "good", outcome.seen or "passes")
         seen = outcome.seen if outcome.state is State.FAILING else f"cannot be evaluated from a pod: {outcome.seen}"
-        return DrillRow(item, "bad", seen, self._next(seen, "doctor"))
+        return DrillRow(item, "bad", seen, self._next_command("doctor", seen))
 
     def _notification(self) -> DrillRow:
         if self.receiver is None:
@@ -125,10 +142,12 @@ class Drill:
             return DrillRow("notification", "bad", why, secret)
         return DrillRow("notification", "good", f"{self.receiver.form} accepted a test message")
 
-    def _next(self, seen: str, verb: str) -> str:
-        verb = "connect" if CONNECT in seen else verb
-        cluster = self.parameters.cluster_name, self.parameters.cluster_namespace
-        return "capi-rollout doctor" if verb == "doctor" else cli_hint(verb, *cluster)
+    def _next_command(self, verb: str, cause: str = "") -> str:
+        if CONNECT in cause:
+            verb = "connect"
+        if verb == "doctor":
+            return "capi-rollout doctor"
+        return cli_hint(verb, self.parameters.cluster_name, self.parameters.cluster_namespace)
 
 
 def evaluations(parameters: Parameters, management: Connection, secrets: Secrets) -> dict[str, Callable[[], Outcome]]:
@@ -137,9 +156,10 @@ def evaluations(parameters: Parameters, management: Connection, secrets: Secrets
 
     def heartbeats() -> Outcome:
         try:
-            return Outcome(State.PASSING, f"read {len(list_leases(WorkloadCluster(*cluster, secrets)))} Node Leases")
+            leases = list_leases(WorkloadCluster(*cluster, secrets))
         except UNREADABLE as error:
             return Outcome(State.UNKNOWN, str(error))
+        return Outcome(State.PASSING, f"read {len(leases)} Node Leases")
 
     def workloads() -> Outcome:
         try:
@@ -149,19 +169,26 @@ def evaluations(parameters: Parameters, management: Connection, secrets: Secrets
             return Outcome(State.UNKNOWN, f"{error}; if access is missing, run `{CONNECT}`")
         return Outcome(State.PASSING, "may read the pods and their owners")
 
-    connected = parameters.enforce and secrets(KUBECONFIGS, connected_key(*cluster)) is not None
-    found: dict[str, Callable[[], Outcome]] = {"heartbeats": heartbeats} if connected else {}
+    evaluators: dict[str, Callable[[], Outcome]] = {}
+    if parameters.enforce and secrets(KUBECONFIGS, connected_key(*cluster)) is not None:
+        evaluators["heartbeats"] = heartbeats
     if parameters.compares_workloads:
-        found["precondition workloads"] = workloads
-    return found | {f"check {e}": Evaluator(e, *cluster, management, secrets) for e in decode(parameters.checks)}
+        evaluators["precondition workloads"] = workloads
+    for check in decode(parameters.checks):
+        evaluators[f"check {check}"] = Evaluator(check, *cluster, management, secrets)
+    return evaluators
 
 
 def _cause(outcome: Unmet) -> str:
-    """A question about volumes holds every pool. Without the pool's name, it is listed once."""
     cause = finding(outcome)
-    return str(replace(cause, subject="") if outcome.rule == "unguarded-volume" else cause)
+    if outcome.rule == "unguarded-volume":
+        cause = replace(cause, subject="")  # it holds every pool; without the pool's name, it is listed once
+    return str(cause)
 
 
-def _few(causes: list[str]) -> str:
-    causes = list(dict.fromkeys(causes))
-    return "\n".join([*causes[:MOST], *([f"and {len(causes) - MOST} more"] if causes[MOST:] else [])])
+def _list_causes(causes: list[str]) -> str:
+    distinct = list(dict.fromkeys(causes))
+    shown = distinct[:MAX_CAUSES]
+    if len(distinct) > MAX_CAUSES:
+        shown.append(f"and {len(distinct) - MAX_CAUSES} more")
+    return "\n".join(shown)

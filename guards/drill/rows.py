@@ -1,5 +1,6 @@
 """The rows of a drill, and their table."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from textwrap import wrap
@@ -44,19 +45,31 @@ def parse_rows(text: str) -> list[DrillRow]:
 
 def lines(rows: list[DrillRow], width: int = 120) -> Iterator[tuple[str, str]]:
     """Yield each line of the table with its row's result, or with "" for a command, which is never wrapped."""
-    names = min(max((len(row.item) for row in rows), default=0), WIDEST_ITEM)
-    margin = " " * (names + 4)
+    longest_item = max((len(row.item) for row in rows), default=0)
+    item_width = min(longest_item, WIDEST_ITEM)
+    margin = " " * (item_width + 4)
+    text_width = max(width - len(margin), 30)
     for row in rows:
-        parts = (printable(part, 1_500) for part in row.seen.split("\n"))
-        room = max(width - len(margin), 30)
-        seen = [line for part in parts for line in wrap(part, room, break_long_words=False, break_on_hyphens=False)]
-        first = seen.pop(0) if seen and len(row.item) <= names else ""
-        yield f"{SIGNS[row.result]} {printable(row.item, 200):<{names}}  {first}".rstrip(), row.result
-        yield from ((margin + line, row.result) for line in seen)
-        if command := row.next and f"next: {printable(row.next, 1_500)}":
-            yield margin[: max(4, width - len(command))] + command, ""
+        details = _wrap(row.seen, text_width)
+        heading = f"{SIGNS[row.result]} {printable(row.item, 200):<{item_width}}"
+        if details and len(row.item) <= item_width:  # a longer item gets a line of its own
+            heading += f"  {details.pop(0)}"
+        yield heading.rstrip(), row.result
+        for line in details:
+            yield margin + line, row.result
+        if row.next:
+            command = f"next: {printable(row.next, 1_500)}"
+            indent = margin[: max(4, width - len(command))]
+            yield indent + command, ""
+
+
+def _wrap(text: str, width: int) -> list[str]:
+    wrapped = []
+    for paragraph in text.split("\n"):
+        wrapped += wrap(printable(paragraph, 1_500), width, break_long_words=False, break_on_hyphens=False)
+    return wrapped
 
 
 def tally(rows: list[DrillRow]) -> str:
-    counts = [sum(row.result == result for row in rows) for result in SIGNS]
-    return "{} passed, {} failed, {} not tried".format(*counts)
+    counts = Counter(row.result for row in rows)
+    return f"{counts['good']} passed, {counts['bad']} failed, {counts['unknown']} not tried"

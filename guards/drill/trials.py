@@ -37,22 +37,41 @@ def trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime
     """Return a row for each trial in the call, or None while one is undecided."""
     known = {trial.name: trial for trial in parse_trials(parameters.trials)}
     names = names_in_call(parameters.call)
-    pods = {text(node, "templateName"): node for node in oldest_first(nodes) if text(node, "type") == "Pod"}
-    tried = [known[name] for name in names if name in known and known[name].method.has_pod]
-    rows = {t.name: _row(t, pods[t.template], parameters, now) for t in tried if t.template in pods}
-    own = (node for node in nodes if text(node, "templateName") == TRY and input_of(node, CALL) == parameters.call)
-    ended = any(text(node, "phase") in ("Succeeded", *FAILED) for node in own)
-    blocked = any(row and text(pods[known[name].template], "phase") == "Pending" for name, row in rows.items())
-    if not ended and (None in rows.values() or (len(rows) < len(tried) and not blocked)):
+    latest_pods = {text(node, "templateName"): node for node in oldest_first(nodes) if text(node, "type") == "Pod"}
+    with_pods = [known[name] for name in names if name in known and known[name].method.has_pod]
+
+    rows: dict[str, DrillRow | None] = {}
+    is_blocked = False
+    for trial in with_pods:
+        pod = latest_pods.get(trial.template)
+        if pod is None:
+            continue
+        rows[trial.name] = _row(trial, pod, parameters, now)
+        if rows[trial.name] and text(pod, "phase") == "Pending":
+            is_blocked = True  # Argo still waits for this pod, so later trials may never get theirs
+
+    expects_more_pods = len(rows) < len(with_pods) and not is_blocked
+    is_undecided = None in rows.values() or expects_more_pods
+    if is_undecided and not _have_ended(nodes, parameters.call):
         return None
     return [rows.get(name) or _without_result(name, known.get(name), parameters) for name in names]
 
 
+def _have_ended(nodes: list[Object], call: str) -> bool:
+    """Return whether Argo has finished the template that runs the trials of this call."""
+    groups = (node for node in nodes if text(node, "templateName") == TRY and input_of(node, CALL) == call)
+    return any(text(group, "phase") in ("Succeeded", *FAILED) for group in groups)
+
+
 def _row(trial: Trial, node: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
-    message, waited = text(node, "message"), pending_for(node, now)
+    """Return the result of a trial that has a pod, or None while it is undecided."""
+    message = text(node, "message")
+    waited = pending_for(node, now)
     if text(node, "phase") == "Succeeded":
-        listed = output(node, "result") if trial.method is Method.STORAGE else ""
-        return DrillRow(trial.title, "good", "\n".join(filter(None, (_PASSED[trial.method], listed))))
+        seen = _PASSED[trial.method]
+        if trial.method is Method.STORAGE and output(node, "result"):
+            seen += "\n" + output(node, "result")
+        return DrillRow(trial.title, "good", seen)
     hopeless = parameters.drill and message.startswith(CANNOT_START) and waited > PATIENCE
     if text(node, "phase") in FAILED or hopeless or waited.total_seconds() > trial.seconds:
         return DrillRow(trial.title, "bad", *_failure(trial, node, parameters))
@@ -61,15 +80,19 @@ def _row(trial: Trial, node: Object, parameters: VerdictParameters, now: datetim
 
 def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple[str, str]:
     """Return the cause of a failed trial, and the next command."""
-    message, kubectl = printable(one_line(text(node, "message")), 1_200), f"kubectl -n {parameters.workflow_namespace}"
+    message = printable(one_line(text(node, "message")), 1_200)
+    kubectl = f"kubectl -n {parameters.workflow_namespace}"
     pod = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{LABEL}={trial.name}"
-    said, logs = _EXIT.match(message), f"{kubectl} logs {pod} -c main --tail=-1"
-    if said and trial.method is Method.IMPORTS:
-        return f"{said[1]}; give the hook an image that has it", EXPORT
-    if said and trial.method is Method.STORAGE:
-        return said[1], output(node, "result") or logs
-    if said and trial.method is Method.CALLED:  # the hook's own words say nothing about its pod
+    logs = f"{kubectl} logs {pod} -c main --tail=-1"
+
+    exit_message = _EXIT.match(message)
+    if exit_message and trial.method is Method.IMPORTS:
+        return f"{exit_message[1]}; give the hook an image that has it", EXPORT
+    if exit_message and trial.method is Method.STORAGE:
+        return exit_message[1], output(node, "result") or logs
+    if exit_message and trial.method is Method.CALLED:  # the hook's own words say nothing about its pod
         return f"{_PASSED[trial.method]}, and failed: {message}", logs
+
     if "is forbidden" in message:  # there is no pod to describe
         cause = CANNOT_START + message.partition("is forbidden: ")[2]
         return cause, f"{kubectl} get serviceaccounts" if "service account" in cause else EXPORT
@@ -83,10 +106,8 @@ def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple
         return message, f"{kubectl} describe pod {pod}"
     if text(node, "phase") == "Pending":
         return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod}"
-    return (
-        f"{_PASSED[trial.method] if trial.method is Method.CALLED else 'its pod started'}, and failed: {message}",
-        logs,
-    )
+    attempt = _PASSED[trial.method] if trial.method is Method.CALLED else "its pod started"
+    return f"{attempt}, and failed: {message}", logs
 
 
 def _without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
@@ -94,5 +115,5 @@ def _without_result(name: str, trial: Trial | None, parameters: VerdictParameter
         return DrillRow(name, "bad", "this WorkflowTemplate does not have the hook; export and sync", EXPORT)
     if why := _NOT_TRIED.get(trial.method):
         return DrillRow(trial.title, "unknown", why, "capi-rollout doctor")
-    look = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
-    return DrillRow(trial.title, "bad", "its trial has no result; fix any other failure first", look)
+    command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
+    return DrillRow(trial.title, "bad", "its trial has no result; fix any other failure first", command)

@@ -5,6 +5,7 @@ change.
 """
 
 import shlex
+from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.verdict import Finding, Result
@@ -33,7 +34,7 @@ USUAL_START = 10.0
 def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters) -> Result:
     """Wait for the trials, print one row for each, and fail if any has failed. A drill's other rows come first."""
     try:
-        workflow, rows = _awaited(cluster, clock, journal, parameters)
+        workflow, rows = _wait_for_rows(cluster, clock, journal, parameters)
     except KubeError as error:
         return journal.end(clock.now(), Result(error.exit, str(error)))
     journal.outputs({ROWS: encode_rows(rows)})
@@ -41,7 +42,7 @@ def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, para
     return journal.end(clock.now(), _result(workflow, rows, parameters))
 
 
-def _awaited(
+def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
     follows_the_drill = parameters.drill and SIDECAR not in names_in_call(parameters.call)
@@ -57,27 +58,37 @@ def _awaited(
             journal.say(clock.now(), f"poll failed: {error}; retrying")
         else:
             nodes = nodes_of(with_causes(cluster, workflow, is_late_trial))
-            first = max((parse_rows(output(n, ROWS)) for n in nodes if _is(n, DRILL)), key=len, default=[])
+            drill_rows = _rows_of_drill_step(nodes)
             rows = trial_rows(nodes, parameters, clock.now())
-            if rows is not None and (first or not follows_the_drill):
-                return workflow, first + rows
-            stuck = (n for n in nodes if text(n, "type") == "Pod" and text(n, "message").startswith(CANNOT_START))
-            journal.say(clock.now(), *(f"{text(n, 'displayName')}: {text(n, 'message')}" for n in stuck))
+            if rows is not None and (drill_rows or not follows_the_drill):
+                return workflow, drill_rows + rows
+            journal.say(clock.now(), *_stuck_pods(nodes))
         clock.wait(PAUSE)
 
 
-def _is(node: Object, template: str) -> bool:
-    return (text(node, "templateName"), text(node, "phase")) == (template, "Succeeded")
+def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
+    outputs = []
+    for node in nodes:
+        if text(node, "templateName") == DRILL and text(node, "phase") == "Succeeded":
+            outputs.append(parse_rows(output(node, ROWS)))
+    return max(outputs, key=len, default=[])
 
 
-def _flags(workflow: Object) -> tuple[str, ...]:
+def _stuck_pods(nodes: list[Object]) -> Iterator[str]:
+    for node in nodes:
+        if text(node, "type") == "Pod" and text(node, "message").startswith(CANNOT_START):
+            yield f"{text(node, 'displayName')}: {text(node, 'message')}"
+
+
+def _submit_flags(workflow: Object) -> tuple[str, ...]:
     """Return the flags with which `submit` repeats this run."""
-    given = {text(row, "name"): text(row, "value") for row in items(workflow, "spec", "arguments", "parameters")}
-    scope = given.get("scope")
+    arguments = {text(row, "name"): text(row, "value") for row in items(workflow, "spec", "arguments", "parameters")}
+    scope = arguments.get("scope")
     flags = [f"--scope {scope}"] if scope in SCOPES else []
-    flags += [f"--{switch}" for switch in ("acknowledge", "repair") if given.get(switch) == "true"]
-    machines = given.get("repairMachines", "").replace(",", " ").split()
-    return (*flags, *(f"--machine {shlex.quote(name)}" for name in machines))
+    flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
+    machines = arguments.get("repairMachines", "").replace(",", " ").split()
+    flags += [f"--machine {shlex.quote(name)}" for name in machines]
+    return tuple(flags)
 
 
 def _result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
@@ -88,14 +99,16 @@ def _result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameter
         return Result.failed(Exit.CONTRACT, Finding("", "preflight has not named the hooks to try", remedies=(export,)))
     if not failed:
         return Result(Exit.DONE, tally(rows))
-    first, fix = f"{failed[0].item}: {failed[0].seen}", safe("fix the cause", failed[0].next)
+
+    gist = f"{failed[0].item}: {failed[0].seen}"
+    fix = safe("fix the cause", failed[0].next)
     if parameters.drill:
-        return Result.failed(Exit.REFUSED, Finding("", f"{tally(rows)}; {first}", remedies=(fix,)))
-    remedies = [fix, rerun(cli_hint("submit", *cluster, *_flags(workflow)))]
-    if failed[1:]:
-        first += f" ({len(failed) - 1} more failed)"
-        remedies += [inspection("list all failures", cli_hint(DRILL, *cluster))]
-    cause = Finding("", f"{first}; this run granted no permit", remedies=tuple(remedies), gist=first)
+        return Result.failed(Exit.REFUSED, Finding("", f"{tally(rows)}; {gist}", remedies=(fix,)))
+    remedies = [fix, rerun(cli_hint("submit", *cluster, *_submit_flags(workflow)))]
+    if len(failed) > 1:
+        gist += f" ({len(failed) - 1} more failed)"
+        remedies.append(inspection("list all failures", cli_hint(DRILL, *cluster)))
+    cause = Finding("", f"{gist}; this run granted no permit", remedies=tuple(remedies), gist=gist)
     if SIDECAR not in names_in_call(parameters.call):
         untried = Remedy("to roll out without trials, remove tryHooks", loss=Risk.SAFEGUARDS)
         cause = replace(cause, rule="hook", remedies=(*remedies, untried))

@@ -62,7 +62,8 @@ class Cluster:
     """A Cluster API cluster that can only be read. Get one from `Cluster.connect` or `Cluster.from_objects`."""
 
     def __init__(self, opener: Opener, values: Mapping[str, str]) -> None:
-        self._open, self._values = opener, dict(values)
+        self._open = opener
+        self._values = dict(values)
 
     def __repr__(self) -> str:
         return f"<Cluster {self._values['clusterNamespace']}/{self._values['clusterName']}>"
@@ -94,7 +95,7 @@ class Cluster:
             raise GuardError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
         with public_errors():
             connection = connect(None if kubeconfig is None else os.fspath(kubeconfig), context)
-        of_pod = connection.namespace if connection.context == IN_CLUSTER else ""
+        pod_namespace = connection.namespace if connection.context == IN_CLUSTER else ""
 
         @contextmanager
         def opener() -> Iterator[tuple[ManagementCluster, Clock]]:
@@ -102,7 +103,7 @@ class Cluster:
                 yield ReadOnly(client), client
 
         with public_errors(), opener() as (api, _):
-            return cls(opener, _live_settings(api, cluster, workflow_namespace or of_pod or ARGO_NAMESPACE))
+            return cls(opener, _live_settings(api, cluster, workflow_namespace or pod_namespace or ARGO_NAMESPACE))
 
     @classmethod
     def from_objects(
@@ -122,8 +123,9 @@ class Cluster:
         """
         if at is not None and (not isinstance(at, datetime) or at.tzinfo is None):
             raise GuardError(f"at is {described(at)}, expected a datetime with a time zone")
+        recorded_at = (at or ServerClock().now()).astimezone(UTC)
         with public_errors():
-            recording = Recording(recorded.objects_in(objects), (at or ServerClock().now()).astimezone(UTC))
+            recording = Recording(recorded.objects_in(objects), recorded_at)
         with public_errors(), recording.opened():
             namespace, name = recorded.the_cluster(recording, cluster)
             recorded.require_complete(recording, namespace, name)
@@ -146,7 +148,7 @@ class Cluster:
 
 def _live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str) -> dict[str, str]:
     namespace, _, name = cluster.rpartition("/")
-    read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})
+    read_parameters({"clusterName": name, "clusterNamespace": namespace or "default"})  # validates both names
     template = settings.installed_template(api, workflow_namespace)
     namespace = namespace or settings.namespace_of(name, template)
     if template:

@@ -43,10 +43,10 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
     Raises:
         GuardError: The cluster cannot be read, or a parameter is invalid.
     """
-    with _reading(cluster, parameters) as reader:
+    with _open_reader(cluster, parameters) as reader:
         poll = reader.poll()
-        ledger, holder = reader.lease.peek()
-    return public_result(moment.preflight_now(poll, ledger, holder), _left_to_a_run(poll.parameters))
+        lease_state, holder = reader.lease.peek()
+    return public_result(moment.preflight_now(poll, lease_state, holder), _not_checked(poll.parameters))
 
 
 def within_budget(
@@ -68,7 +68,7 @@ def within_budget(
     """
     if max_unavailable is not None and (type(max_unavailable) is not int or max_unavailable < 0):
         raise GuardError(f"max_unavailable is {described(max_unavailable)}, expected an int of 0 or more")
-    with _reading(cluster, {"scope": scope}) as reader:
+    with _open_reader(cluster, {"scope": scope}) as reader:
         poll = reader.poll()
     if max_unavailable is not None:  # set after validation, which rejects 0 because no run could work with it
         limited = poll.parameters.model_copy(update={"max_concurrent_unavailable": max_unavailable})
@@ -93,11 +93,11 @@ def wait_until_settled(
         GuardError: An argument is invalid, or the cluster cannot be read. An unreachable server is tried until the end.
     """
     limit = _duration(timeout)
-    with _reading(cluster, {"scope": scope}) as reader:
+    with _open_reader(cluster, {"scope": scope}) as reader:
         if isinstance(reader.clock, Recording):
             limit = timedelta(0)
         result = _wait(reader, limit)
-    return public_result(result, _left_to_a_run(reader.observer.parameters))
+    return public_result(result, _not_checked(reader.observer.parameters))
 
 
 @dataclass
@@ -114,24 +114,27 @@ class _Reader:
         snapshot = self.observer.poll(self.observer.kinds)
         if self.prober:
             snapshot = self.prober.with_results(snapshot)
-        poll = advance(self.run_state or RunState(started_at=snapshot.taken_at), snapshot, self.observer.parameters)
+        run_state = self.run_state or RunState(started_at=snapshot.taken_at)
+        poll = advance(run_state, snapshot, self.observer.parameters)
         self.run_state = poll.run_state
         return poll
 
 
 @contextmanager
-def _reading(cluster: Cluster, given: RunParameters | None) -> Iterator[_Reader]:
+def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iterator[_Reader]:
     if not isinstance(cluster, Cluster):
         raise GuardError(f"cluster is {described(cluster)}, expected the result of Cluster.connect or from_objects")
     try:
-        asked = as_texts(given)
+        overrides = as_texts(run_parameters)
     except ValueError as error:
         raise GuardError(str(error)) from error
-    if asked.keys() & {"clusterName", "clusterNamespace"}:
+    if overrides.keys() & {"clusterName", "clusterNamespace"}:
         raise GuardError(f"the parameters name a cluster, but it is {cluster!r}. Next: remove that parameter")
     with public_errors(), cluster._open() as (api, clock):
-        parameters = read_parameters(cluster._values | asked)
-        prober = Prober(api, parameters, [Probe.REFERENCES]) if Probe.REFERENCES in _probes(parameters) else None
+        parameters = read_parameters(cluster._values | overrides)
+        prober = None
+        if Probe.REFERENCES in _probes(parameters):
+            prober = Prober(api, parameters, [Probe.REFERENCES])
         yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
 
 
@@ -139,12 +142,12 @@ def _probes(parameters: Parameters) -> list[Probe]:
     return list(parse_probes(parameters.preconditions)) if parameters.enforce else []
 
 
-def _left_to_a_run(parameters: Parameters) -> tuple[str, ...]:
+def _not_checked(parameters: Parameters) -> tuple[str, ...]:
     """Return what needs Secrets, the network or the right to write, which a reader does not have."""
     if not parameters.enforce:
         return ()
-    checks = [f"check {each.name}" for each in decode(parameters.checks)]
-    probes = [f"precondition {each}" for each in _probes(parameters) if each is not Probe.REFERENCES]
+    checks = [f"check {check.name}" for check in decode(parameters.checks)]
+    probes = [f"precondition {probe}" for probe in _probes(parameters) if probe is not Probe.REFERENCES]
     return ("admission policy", "heartbeats", *dict.fromkeys(checks), *probes)
 
 
@@ -154,12 +157,12 @@ def _wait(reader: _Reader, limit: timedelta) -> verdict.Result:
         is_last = reader.clock.now() - began >= limit
         try:
             poll = reader.poll()
-            ledger, _ = reader.lease.peek()
+            lease_state, _ = reader.lease.peek()
         except Unreachable:
             if is_last:
                 raise
         else:
-            missing = moment.unsettled(poll, ledger)
+            missing = moment.unsettled(poll, lease_state)
             if not missing:
                 return verdict.Result(Exit.DONE, moment.settled(poll))
             if is_last:

@@ -15,37 +15,49 @@ RECORD = "kubectl get cluster-api -n NAMESPACE -o json"
 """Cluster API and its providers put their kinds into the category `cluster-api`."""
 
 
-def objects_in(given: object) -> list[Object]:
+def objects_in(value: object) -> list[Object]:
     """Return the objects of a List, or of a list of objects and Lists."""
-    if isinstance(given, Mapping) and "items" in given:
-        return objects_in(given["items"])
-    if isinstance(given, dict) and "kind" in given and "apiVersion" in given:
-        return [given]
-    if isinstance(given, dict) and "metadata" in given:
-        raise GuardError(f"{describe(given)} lacks its kind or apiVersion. Next: add it, or record with `{RECORD}`")
-    if isinstance(given, list | tuple):
-        return [found for each in given for found in objects_in(each)]
-    raise GuardError(f"seen {described(given)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")
+    if isinstance(value, Mapping) and "items" in value:
+        return objects_in(value["items"])
+    if isinstance(value, dict) and "kind" in value and "apiVersion" in value:
+        return [value]
+    if isinstance(value, dict) and "metadata" in value:
+        raise GuardError(f"{describe(value)} lacks its kind or apiVersion. Next: add it, or record with `{RECORD}`")
+    if isinstance(value, list | tuple):
+        objects = []
+        for element in value:
+            objects += objects_in(element)
+        return objects
+    raise GuardError(f"seen {described(value)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")
 
 
 def the_cluster(recording: Recording, wanted: str | None) -> tuple[str, str]:
     """Return the namespace and the name of the one recorded Cluster that matches NAME or NAMESPACE/NAME."""
-    places = [(text(each, "metadata", "namespace"), text(each, "metadata", "name")) for each in recording.all(CLUSTER)]
-    if not places:
+    names = {}
+    for cluster in recording.all(CLUSTER):
+        namespace = text(cluster, "metadata", "namespace")
+        name = text(cluster, "metadata", "name")
+        names[namespace, name] = f"{namespace}/{name}"
+    if not names:
         raise GuardError(f"no Cluster of {CLUSTER.group} was recorded. Next: record with `{RECORD}`")
-    matching = [place for place in places if wanted in (None, place[1], "/".join(place))]
+
+    matching = []
+    for (namespace, name), full_name in names.items():
+        if wanted in (None, name, full_name):
+            matching.append((namespace, name))
     if len(matching) != 1:
-        recorded = ", ".join("/".join(place) for place in places)
+        recorded = ", ".join(names.values())
         raise GuardError(f"cluster is {described(wanted)}, expected one of those recorded: {recorded}")
     return matching[0]
 
 
 def require_complete(recording: Recording, namespace: str, name: str) -> None:
     """Raise GuardError if a whole kind was left out, without which machines would seem absent or up to date."""
-    workers = mapping(recording.get(CLUSTER, namespace, name), "status")
-    workers = mapping(workers, "workers") or mapping(workers, "v1beta2", "workers")
+    status = mapping(recording.get(CLUSTER, namespace, name), "status")
+    workers = mapping(status, "workers") or mapping(status, "v1beta2", "workers")
     if workers.get("replicas") and not recording.all(MACHINE_DEPLOYMENT):
         raise GuardError(f"Cluster {name} has workers, but no MachineDeployment was recorded. Next: `{RECORD}`")
+
     owners = {MACHINE_SET.name: MACHINE_SET, MACHINE_DEPLOYMENT.name: MACHINE_DEPLOYMENT, **registry.KINDS}
     for item in (*recording.all(MACHINE), *recording.all(MACHINE_SET)):
         if text(item, "metadata", "namespace") != namespace or label(item, CLUSTER_LABEL) != name:

@@ -84,11 +84,11 @@ def public_result(result: verdict.Result, not_checked: tuple[str, ...] = ()) -> 
 
 
 def public_findings(result: verdict.Result) -> tuple[Finding, ...]:
-    found = []
-    for each in result.findings:
-        ordered = tuple(_public_remedy(remedy) for remedy in remedies.by_loss(each.remedies))
-        found.append(Finding(each.rule, each.subject, each.text, ordered))
-    return tuple(found)
+    findings = []
+    for finding in result.findings:
+        ordered = tuple(_public_remedy(remedy) for remedy in remedies.by_loss(finding.remedies))
+        findings.append(Finding(finding.rule, finding.subject, finding.text, ordered))
+    return tuple(findings)
 
 
 def _public_remedy(remedy: remedies.Remedy) -> Remedy:

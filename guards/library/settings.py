@@ -30,9 +30,11 @@ def namespace_of(name: str, template: Object | None) -> str:
     row = site_values_row(template or {})
     if "valueFrom" in row:  # a large fleet has its settings in ConfigMaps
         raise GuardError(f'the namespace of {name} is unknown. Next: pass "NAMESPACE/{name}"')
-    listed = text(row, "value")
+    site_values = text(row, "value")
+    if not site_values:
+        return "default"
     namespaces = []
-    for key in read_site_values(listed) if listed else ():
+    for key in read_site_values(site_values):
         namespace, _, cluster = key.partition("/")
         if cluster == name:
             namespaces.append(namespace)
@@ -52,14 +54,15 @@ def of_template(api: ManagementCluster, template: Object, namespace: str, name: 
 def inferred(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
     """Return the default parameters, with the mode and the control-plane provider that the objects show."""
     values = {"clusterName": name, "clusterNamespace": namespace}
-    read_parameters(values)
+    read_parameters(values)  # validates the names before a request uses them
     enforce = _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name))
     return values | {"enforce": str(enforce).lower(), "controlPlaneProvider": _provider(api, namespace, name)}
 
 
 def require_not_installed(api: ManagementCluster, workflow_namespace: str, values: Mapping[str, str]) -> None:
     """Raise GuardError if runs supervise the cluster from another namespace, whose settings would be ignored."""
-    namespace, name = values["clusterNamespace"], values["clusterName"]
+    namespace = values["clusterNamespace"]
+    name = values["clusterName"]
     if values["enforce"] == "true" or _exists(api, LEASE, namespace, lease_name(name)):
         raise GuardError(
             f"Cluster {namespace}/{name} has a RolloutPermit or a Lease, but its settings are unknown: there is no "
@@ -70,8 +73,10 @@ def require_not_installed(api: ManagementCluster, workflow_namespace: str, value
 
 def _provider(api: ManagementCluster, namespace: str, name: str) -> str:
     cluster = api.get(CLUSTER, namespace, name)
-    named = rows.cluster_row(cluster, served_at(cluster, CLUSTER)).control_plane_ref
-    for adapter in registry.of_kind(named.kind) if named else ():
+    reference = rows.cluster_row(cluster, served_at(cluster, CLUSTER)).control_plane_ref
+    if reference is None:
+        return registry.OTHER
+    for adapter in registry.of_kind(reference.kind):  # providers of one kind differ in the version that they serve
         with suppress(NotServed):
             api.list(adapter.kind, namespace, "", lambda _: None)
             return adapter.provider

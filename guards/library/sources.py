@@ -70,13 +70,14 @@ class Recording(_WithoutWrites):
         self._at = at
         self._by_kind: dict[tuple[str, str], list[Object]] = {}
         distinct = {}  # recordings can overlap, and one machine must not count twice
-        for each in objects:
-            group = text(each, "apiVersion").rpartition("/")[0]
-            distinct[group, text(each, "kind"), text(each, "metadata", "namespace"), text(each, "metadata", "name")] = (
-                each
-            )
-        for (group, kind, _, _), each in distinct.items():
-            self._by_kind.setdefault((group, kind), []).append(each)
+        for item in objects:
+            group = text(item, "apiVersion").rpartition("/")[0]
+            kind = text(item, "kind")
+            namespace = text(item, "metadata", "namespace")
+            name = text(item, "metadata", "name")
+            distinct[group, kind, namespace, name] = item
+        for (group, kind, _, _), item in distinct.items():
+            self._by_kind.setdefault((group, kind), []).append(item)
 
     @contextmanager
     def opened(self) -> Iterator[tuple[Self, Self]]:
@@ -104,23 +105,23 @@ class Recording(_WithoutWrites):
         return Kind(name, group, pluralized(name), (_version_of(recorded[0]),))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        for each in self._in(kind, namespace):
-            if text(each, "metadata", "name") == name:
-                return each
+        for item in self._in_namespace(kind, namespace):
+            if text(item, "metadata", "name") == name:
+                return item
         raise NotFound(f"{kind} {namespace}/{name} was not recorded")
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
-        wanted = dict(term.split("=", 1) for term in labels.split(",") if term)
-        found = []
-        for each in self._in(kind, namespace):
-            if all(label(each, key) == value for key, value in wanted.items()):
-                found.append(read(each))
-        return found
+        selector = dict(term.split("=", 1) for term in labels.split(",") if term)
+        matching = []
+        for item in self._in_namespace(kind, namespace):
+            if all(label(item, key) == value for key, value in selector.items()):
+                matching.append(read(item))
+        return matching
 
-    def _in(self, kind: Kind, namespace: str) -> Sequence[Object]:
-        self.served_version(kind)
-        found = [each for each in self.all(kind) if namespace in ("", text(each, "metadata", "namespace"))]
-        return sorted(found, key=lambda each: text(each, "metadata", "name"))
+    def _in_namespace(self, kind: Kind, namespace: str) -> Sequence[Object]:
+        self.served_version(kind)  # raises NotServed, as a server would
+        matching = [item for item in self.all(kind) if namespace in ("", text(item, "metadata", "namespace"))]
+        return sorted(matching, key=lambda item: text(item, "metadata", "name"))
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         return verb in READ

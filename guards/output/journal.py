@@ -85,7 +85,8 @@ class Journal:
         The final `end` event reports those counts.
         """
         with self._lock:
-            self._replaced, self._updated = replaced, updated or None
+            self._replaced = replaced
+            self._updated = updated or None
             for event in events:
                 self._keep(event)
 
@@ -124,7 +125,9 @@ class Journal:
         The ID becomes the step's `released` output, which ends the node without approving it. A step that Argo will
         retry cancels nothing.
         """
-        return (self._release or "") if self._result and self._result.exit not in RETRIED else ""
+        if self._result is None or self._result.exit in RETRIED:
+            return ""
+        return self._release or ""
 
     def end(self, now: datetime, result: Result) -> Result:
         """Write the step's final result to the log and all outputs, and return it.
@@ -134,19 +137,22 @@ class Journal:
         with self._lock:
             if self._result is None:
                 self._result = result
-                mark = "ok: " if result.exit == 0 else f"exit {int(result.exit)}: "
-                line = self._note(now, mark + result.text_within(LINE_LIMIT - len(mark)))
-                event = self._ended(now, result)
+                prefix = "ok: " if result.exit == 0 else f"exit {int(result.exit)}: "
+                line = self._add_to_timelines(now, prefix + result.text_within(LINE_LIMIT - len(prefix)))
+                event = self._end_event(now, result)
                 self._keep(event)
                 self._write_files(result)
                 self._emit(now, line, event)
             return self._result
 
-    def _ended(self, now: datetime, result: Result) -> Ended:
+    def _end_event(self, now: datetime, result: Result) -> Ended:
         cited = result.causes if result.exit is Exit.REFUSED else ()  # a timeout cites rules only as context
-        rule = next((each.rule for each in reversed(cited) if each.rule), "")
-        message, counters = result.reason_within(event_log.TEXT_LIMITS[Ended.type]), (self._replaced, self._updated)
-        causes = storable(result.findings, event_log.RETRIED_CAUSES) if result.exit in RETRIED else result.findings
+        rule = next((cause.rule for cause in reversed(cited) if cause.rule), "")
+        message = result.reason_within(event_log.TEXT_LIMITS[Ended.type])
+        counters = (self._replaced, self._updated)
+        causes = result.findings
+        if result.exit in RETRIED:
+            causes = storable(causes, event_log.RETRIED_CAUSES)
         return Ended(now, int(result.exit), message, result.commands, rule, *counters, causes, result.label)
 
     def line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
@@ -155,14 +161,14 @@ class Journal:
         If `text` is a Finding and no `event` is given, the Finding itself is recorded as an event.
         """
         if isinstance(text, Finding):
-            said = sentences.advised(text.text, text.remedies, event_log.TEXT_LIMITS[Reported.type])
-            event = event or Reported(now, text.rule, said, text.subject)
+            message = sentences.advised(text.text, text.remedies, event_log.TEXT_LIMITS[Reported.type])
+            event = event or Reported(now, text.rule, message, text.subject)
             text = f"  {sentences.message([text], LINE_LIMIT - 2)}"
         with self._lock:
             if self._result is None:
                 if event is not None:
                     self._keep(event)
-                self._emit(now, self._note(now, text), event)
+                self._emit(now, self._add_to_timelines(now, text), event)
 
     def recall(self, lines: Iterable[str]) -> None:
         """Set this step's Argo output parameter `timeline` to `lines`, the combined log of all the run's steps.
@@ -175,7 +181,7 @@ class Journal:
         with self._lock:
             self._timelines = (timeline,)
 
-    def _note(self, now: datetime, text: str) -> str:
+    def _add_to_timelines(self, now: datetime, text: str) -> str:
         """Sanitize a log line, add it to the `timeline` output and return it.
 
         Call this before printing the line, because printing can block on a pipe without a reader.
@@ -201,33 +207,39 @@ class Journal:
     def _write_files(self, result: Result) -> None:
         if self._termination_log is not None:
             _write(self._termination_log, result.text_within(TERMINATION_LIMIT))
-        if self._outputs is not None:
-            with suppress(OSError):
-                self._outputs.mkdir(parents=True)  # it may already exist
-            _write(self._outputs / "decision", str(result.decision or ""))
-            _write(self._outputs / "summary", result.text_within(OUTPUT_LIMIT))
-            for name, value in _suspension(result).items():
-                _write(self._outputs / name, value)
-            if waited := self._release is not None:
-                _write(self._outputs / suspension.RELEASED, self.released)
-            size = -1 if result.exit in RETRIED or result.suspension or waited else 0
-            _write(self._outputs / "timeline", self._timelines[size].text())
-            _write(self._outputs / event_log.OUTPUT, self._events[size].text())
+        if self._outputs is None:
+            return
+        self.outputs({"decision": str(result.decision or ""), "summary": result.text_within(OUTPUT_LIMIT)})
+        self.outputs(_suspension_outputs(result))
+        is_wait_step = self._release is not None
+        if is_wait_step:
+            self.outputs({suspension.RELEASED: self.released})
+
+        may_run_again = result.exit in RETRIED or result.suspension or is_wait_step
+        index = -1 if may_run_again else 0  # the last of each has the smaller size limit
+        self.outputs({"timeline": self._timelines[index].text(), event_log.OUTPUT: self._events[index].text()})
 
 
-def _suspension(result: Result) -> dict[str, str]:
-    """Return the step's output parameters that make the Workflow suspend. Empty if the result does not ask to suspend
-    the run.
-
-    In the values, `{{` is changed to `{ {`, because Argo would treat it as the start of a template tag.
-    """
-    if (wait := result.suspension) is None:
+def _suspension_outputs(result: Result) -> dict[str, str]:
+    """Return the output parameters that make the Workflow suspend. Empty if the result does not ask for that."""
+    wait = result.suspension
+    if wait is None:
         return {}
-    duration = f"{math.ceil(result.resume_in.total_seconds())}s" if result.resume_in else suspension.INDEFINITE
-    said = printable(sentences.message([wait.finding], LINE_LIMIT), LINE_LIMIT)
-    reason, key = (re.sub(r"\{(?=\{)", "{ ", text) for text in (said, wait.suspension_key))
-    title = display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}")
-    return {suspension.SUSPEND: duration, suspension.REASON: reason, suspension.KEY: key, suspension.TITLE: title}
+    duration = suspension.INDEFINITE
+    if result.resume_in:
+        duration = f"{math.ceil(result.resume_in.total_seconds())}s"
+    reason = printable(sentences.message([wait.finding], LINE_LIMIT), LINE_LIMIT)
+    return {
+        suspension.SUSPEND: duration,
+        suspension.REASON: _escape_tags(reason),
+        suspension.KEY: _escape_tags(wait.suspension_key),
+        suspension.TITLE: display_name(f"{wait.before or 'rollout'}-waits-for-{wait.rule}"),
+    }
+
+
+def _escape_tags(text: str) -> str:
+    """Change `{{` to `{ {`, because Argo would treat it as the start of a template tag."""
+    return re.sub(r"\{(?=\{)", "{ ", text)
 
 
 def _write(path: Path, content: str) -> None:

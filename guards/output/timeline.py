@@ -42,13 +42,12 @@ class Excerpt(Generic[T]):
         while self._room_last < 0:
             oldest, freed = self._last.popleft()
             self._room_last += freed
-            self.first_left_out = self.first_left_out if self.left_out else oldest
+            if not self.left_out:
+                self.first_left_out = oldest
             self.left_out += 1
 
     def items(self, *marker: T) -> list[T]:
-        """Return the first and the last items of the sequence, with `marker` between them in place
-        of the dropped ones.
-        """
+        """Return the first and the last items, with `marker` between them in place of the dropped ones."""
         return [*self._first, *marker, *(item for item, _ in self._last)]
 
 
