@@ -223,7 +223,7 @@ def test_reboot_over_a_lost_connection_is_reported_as_unknown_outcome(lab: Lab) 
     """The request may have been sent, so a lost connection is not a refusal."""
     machine = lab.machine("cp-1", HOME)
     with closing(lab.client().connect(ITSELF)) as channel:
-        channel._connection._line.cut()
+        channel._connection._http2.abort()
         with pytest.raises(Unproven, match="whether it reboots is unknown"):
             channel.reboot(RebootMode.POWERCYCLE)
     assert [name for name, _ in machine.seen] == ASKED[:2], "and nobody comes back"

@@ -117,8 +117,8 @@ def test_report_data_does_not_depend_on_the_wording_of_log_lines(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     expected = later(stored(ended("second-failure", tmp_path / "a")))
-    note = Journal._note
-    monkeypatch.setattr(Journal, "_note", lambda self, now, _: note(self, now, "other words"))
+    note = Journal._add_to_timelines
+    monkeypatch.setattr(Journal, "_add_to_timelines", lambda self, now, _: note(self, now, "other words"))
     found = later(stored(ended("second-failure", tmp_path / "b")))
     assert {line.text for line in found.log} == {"other words"}
     assert len(found.slots) == 2
