@@ -9,12 +9,13 @@ from workflows.live.next_run import for_advice
 from workflows.live.situation import Situation
 
 
-def expiring_certificates(now: Situation) -> Iterator[Insight]:
-    rotation = held_rotation(now.in_run_scope)
+def expiring_certificates(situation: Situation) -> Iterator[Insight]:
+    rotation = held_rotation(situation.in_run_scope)
     if rotation is None:
         return
-    poll = for_advice(now, now.in_run_scope)
-    stands_still = now.live is None or now.live.suspended_in_argo or bool(now.live.in_queue)
+    poll = for_advice(situation, situation.in_run_scope)
+    run = situation.live
+    stands_still = run is None or run.suspended_in_argo or bool(run.in_queue)
     if rotation.is_late:
         level = Level.ERROR
     elif endangers_certificates(poll, rotation) or (rotation.is_due and stands_still):
@@ -22,4 +23,5 @@ def expiring_certificates(now: Situation) -> Iterator[Insight]:
     else:
         level = Level.INFO
     impact = "" if level is Level.INFO else "With expired certificates, a machine's API server and etcd member fail."
-    yield notice(level, rotation_finding(poll, rotation, active=bool(now.live)), impact=impact, headline=rotation.text)
+    finding = rotation_finding(poll, rotation, active=bool(run))
+    yield notice(level, finding, impact=impact, headline=rotation.text)

@@ -21,6 +21,8 @@ AT_ONCE = 16
 
 @dataclass(frozen=True, slots=True)
 class Tried:
+    """The outcome of one evaluation of a cluster's health check."""
+
     namespace: str
     cluster: str
     check: Check
@@ -37,9 +39,7 @@ class Tried:
 
 
 def secrets_in(cluster: ManagementCluster, run_namespace: str) -> Secrets:
-    """Return a function that reads a Secret's key through the API server, in place of the mounted files that a step pod
-    uses.
-    """
+    """Return a function that reads a Secret's key from the API server. A step's pod reads mounted files instead."""
 
     @cache
     def data(secret: str) -> Object:
@@ -56,11 +56,12 @@ def secrets_in(cluster: ManagementCluster, run_namespace: str) -> Secrets:
 
 def try_checks(client: Client, run_namespace: str, checks: Iterable[tuple[str, str, Check]]) -> tuple[Tried, ...]:
     """Evaluate (namespace, cluster name, check) entries in parallel. Their Secrets are read from `run_namespace`."""
-    read = secrets_in(client, run_namespace)
+    secrets = secrets_in(client, run_namespace)
 
-    def evaluate(each: tuple[str, str, Check]) -> Tried:
-        namespace, cluster, check = each
-        return Tried(*each, Evaluator(check, namespace, cluster, client.connection, read)())
+    def evaluate(entry: tuple[str, str, Check]) -> Tried:
+        namespace, cluster, check = entry
+        evaluator = Evaluator(check, namespace, cluster, client.connection, secrets)
+        return Tried(namespace, cluster, check, evaluator())
 
     with ThreadPoolExecutor(AT_ONCE) as threads:
         return tuple(threads.map(evaluate, checks))

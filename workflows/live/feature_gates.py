@@ -16,6 +16,7 @@ UNDRAINED = (
 
 def enables(deployment: Object, gate: str) -> bool:
     """Return whether the Deployment enables this feature gate. All gates of interest are off by default."""
-    containers = items(deployment, "spec", "template", "spec", "containers")
-    arguments = " ".join(word for each in containers for word in texts(each, "args"))
-    return re.search(rf"--feature-gates[= ]\S*\b{gate}=true", arguments) is not None
+    arguments: list[str] = []
+    for container in items(deployment, "spec", "template", "spec", "containers"):
+        arguments += texts(container, "args")
+    return re.search(rf"--feature-gates[= ]\S*\b{gate}=true", " ".join(arguments)) is not None

@@ -26,6 +26,8 @@ EVIDENCE_LASTS = timedelta(minutes=5)
 
 @dataclass
 class GapReader:
+    """Reads the evidence for `gap_of` from the management cluster, and keeps it between polls."""
+
     cluster: ManagementCluster
     parameters: Parameters
     are_installed: bool
@@ -38,9 +40,13 @@ class GapReader:
 
     def gaps(self, snapshot: Snapshot) -> tuple[Gap, ...]:
         """Return the gaps of a policy that is in effect."""
-        if not (self._evidence and self._read_at and snapshot.taken_at - self._read_at < EVIDENCE_LASTS):
-            self._evidence, self._read_at = self._read(snapshot), snapshot.taken_at
-        refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools if self._evidence.configured}
+        is_fresh = self._read_at is not None and snapshot.taken_at - self._read_at < EVIDENCE_LASTS
+        if self._evidence is None or not is_fresh:
+            self._evidence = self._read(snapshot)
+            self._read_at = snapshot.taken_at
+        refusals = {}
+        if self._evidence.configured:
+            refusals = {(pool.kind, pool.name): pool.ungated for pool in snapshot.pools}
         gaps = []
         for pool in self._subjects(snapshot):
             if gap := gap_of(pool, self._evidence):
@@ -48,7 +54,7 @@ class GapReader:
             elif refusal := refusals.get((pool.kind, pool.name)):  # the snapshot is newer than the evidence
                 gaps.append(Gap(pool, refusal, "see docs/providers.md"))
         if any(gap.is_fault for gap in gaps):
-            self._read_at = None
+            self._read_at = None  # so that the next poll sees a correction
         return tuple(gaps)
 
     def _subjects(self, snapshot: Snapshot) -> Iterator[Subject]:
@@ -65,8 +71,10 @@ class GapReader:
 
     def _read(self, snapshot: Snapshot) -> Evidence:
         name, namespace = snapshot.cluster.name, snapshot.cluster.namespace
-        provider, labels = self.parameters.control_plane_provider, f"{CLUSTER_LABEL}={name}"
-        evidence, self.unread = Evidence(configured=(provider,), exempt=self.parameters.exempt), ()
+        provider = self.parameters.control_plane_provider
+        labels = f"{CLUSTER_LABEL}={name}"
+        evidence = Evidence(configured=(provider,), exempt=self.parameters.exempt)
+        self.unread = ()
         with self._reading("the admission policy"):
             policy = self.cluster.get(POLICY, "", policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
@@ -77,7 +85,8 @@ class GapReader:
             kind = self.cluster.discovered(CAPI, MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, labels, lambda pool: text(pool, "metadata", "name"))
             self._machine_pools = tuple(pools)
-        if (adapter := registry.of_provider(provider)) is None:
+        adapter = registry.of_provider(provider)
+        if adapter is None:
             return evidence
         with self._reading("Machines"):
             machines = self.cluster.list(MACHINE, namespace, labels, dict)
@@ -87,10 +96,10 @@ class GapReader:
             evidence = replace(evidence, controllers=tuple(controller_of(item, adapter) for item in deployments))
         if evidence.policy and evidence.policy.account and not evidence.controllers:
             with self._reading("the provider's ServiceAccount"):
-                evidence = replace(evidence, is_account_missing=self._lacks(evidence.policy.account))
+                evidence = replace(evidence, is_account_missing=self._is_account_missing(evidence.policy.account))
         return evidence
 
-    def _lacks(self, account: str) -> bool:
+    def _is_account_missing(self, account: str) -> bool:
         namespace, _, name = account.partition("/")
         try:
             self.cluster.get(SERVICE_ACCOUNT, namespace, name)
@@ -99,19 +108,19 @@ class GapReader:
         return False
 
     @contextmanager
-    def _reading(self, what: str) -> Iterator[None]:
+    def _reading(self, source: str) -> Iterator[None]:
         try:
             yield
         except (NotFound, NotServed):
             pass  # MachinePools are optional, and the probe reports a missing policy
         except KubeError:  # `brake` and `gate open` must work without it
-            self.unread += (what,)
+            self.unread += (source,)
 
 
 def with_gaps(snapshot: Snapshot, gaps: tuple[Gap, ...]) -> Snapshot:
     """Mark the pools that escape the gate, so that no rule counts on their being held, and the brake covers them."""
-    causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
     if not is_in_effect(snapshot):
         return snapshot
+    causes = {(gap.pool.kind, gap.pool.name): gap.cause for gap in gaps if gap.is_fault}
     pools = (replace(pool, ungated=causes.get((pool.kind, pool.name), "")) for pool in snapshot.pools)
     return replace(snapshot, pools=tuple(pools))

@@ -4,6 +4,7 @@ from datetime import datetime
 
 from guards.core.gate.plan import Turn, plan
 from guards.core.poll import Poll
+from workflows.holding.gaps import Gap
 from workflows.live.base_document import Document
 from workflows.live.gate import Admission, active_overrides, admission, is_in_effect
 from workflows.live.mode import Liveness
@@ -96,33 +97,39 @@ class GateStatus(Document):
     ungated: tuple[UngatedPool, ...] = ()
 
 
-def gate_status(now: Situation, poll: Poll) -> GateStatus | None:
+def gate_status(situation: Situation, poll: Poll) -> GateStatus | None:
     """Return the gate's status, or None in watch mode.
 
     `poll` must be limited to the scope (control plane, workers or both) of the run being described.
     """
-    if now.proof is None:
+    if situation.proof is None:
         return None
+    turns = plan(poll) if is_in_effect(poll.snapshot) else ()
     overrides = active_overrides(poll.snapshot)
+    records = replacements_of(situation)
     return GateStatus(
-        state=Liveness.DOWN if now.faults else now.proof.state,
-        reason="; ".join(map(str, now.faults)) or now.proof.reason,
-        ungated=tuple(
-            UngatedPool(kind=gap.pool.kind, pool=gap.pool.name, reason=gap.cause, intended=not gap.is_fault)
-            for gap in now.gaps
-        ),
-        pending=tuple(_next_removal(poll, turn) for turn in plan(poll) if is_in_effect(poll.snapshot)),
-        overrides=tuple(OverrideStatus.model_validate(each, from_attributes=True) for each in overrides),
-        replacements=tuple(ReplacementStatus.model_validate(r, from_attributes=True) for r in replacements_of(now)),
+        state=Liveness.DOWN if situation.faults else situation.proof.state,
+        reason="; ".join(map(str, situation.faults)) or situation.proof.reason,
+        ungated=tuple(_ungated_pool(gap) for gap in situation.gaps),
+        pending=tuple(_next_removal(poll, turn) for turn in turns),
+        overrides=tuple(OverrideStatus.model_validate(override, from_attributes=True) for override in overrides),
+        replacements=tuple(ReplacementStatus.model_validate(record, from_attributes=True) for record in records),
     )
 
 
+def _ungated_pool(gap: Gap) -> UngatedPool:
+    return UngatedPool(kind=gap.pool.kind, pool=gap.pool.name, reason=gap.cause, intended=not gap.is_fault)
+
+
 def _next_removal(poll: Poll, turn: Turn) -> NextRemoval:
+    names = []
+    for removal in turn.allowed or turn.removals:
+        names += [machine.name for machine in removal.machines]
     hold = None if turn.allowed else turn.hold
     return NextRemoval(
         kind=turn.pool.kind,
         pool=turn.pool.name,
-        machines=tuple(m.name for removal in turn.allowed or turn.removals for m in removal.machines),
+        machines=tuple(names),
         state=admission(poll.snapshot, turn.pool),
         rule=hold.rule if hold else "",
         reason=hold.advised if hold else "",

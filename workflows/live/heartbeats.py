@@ -1,6 +1,7 @@
 """Read a connected cluster's Node Leases from the operator's machine, to predict what a run would wait for."""
 
 from dataclasses import dataclass
+from datetime import datetime
 
 from guards.checks.heartbeats import UNREADABLE, list_leases
 from guards.checks.outcome import SEEN_LIMIT
@@ -23,24 +24,26 @@ class HeartbeatReader:
     cluster: ManagementCluster
     namespace: str
     """The namespace of the runs."""
-    _for: Snapshot | None = None
+    _read_at: datetime | None = None
     _latest: Heartbeats | None = None
 
     def at(self, snapshot: Snapshot) -> Heartbeats | None:
         """Return None if the cluster is not connected, or if the operator may not read the Secret that says so."""
-        if self._for is None or snapshot.taken_at - self._for.taken_at > GAP:
-            self._for, self._latest = snapshot, self._read(snapshot)
+        if self._read_at is None or snapshot.taken_at - self._read_at > GAP:
+            self._latest = self._read(snapshot)
+            self._read_at = snapshot.taken_at
         return self._latest
 
     def _read(self, snapshot: Snapshot) -> Heartbeats | None:
-        cluster = snapshot.cluster.namespace, snapshot.cluster.name
+        namespace, name = snapshot.cluster.namespace, snapshot.cluster.name
         try:
-            if connected_key(*cluster) not in mapping(self.cluster.get(SECRET, self.namespace, KUBECONFIGS), "data"):
-                return None
+            kubeconfigs = mapping(self.cluster.get(SECRET, self.namespace, KUBECONFIGS), "data")
         except KubeError:
             return None
+        if connected_key(namespace, name) not in kubeconfigs:
+            return None
         try:
-            leases = list_leases(WorkloadCluster(*cluster, secrets_in(self.cluster, self.namespace)))
+            leases = list_leases(WorkloadCluster(namespace, name, secrets_in(self.cluster, self.namespace)))
         except UNREADABLE as error:
             return Heartbeats(error=printable(str(error), SEEN_LIMIT))
         return estimated(leases, snapshot.taken_at)

@@ -48,8 +48,8 @@ def hook_log(cluster: LogSource, namespace: str, run: Run | None) -> HookLog | N
         return None
     hook, node = run.failed_hook
     try:
-        pods = cluster.list(POD, namespace, f"workflows.argoproj.io/workflow={run.name}", _pod)
-        pod = next((each for each in pods if each.node == node), None)
+        pods = cluster.list(POD, namespace, f"workflows.argoproj.io/workflow={run.name}", _read_pod)
+        pod = next((pod for pod in pods if pod.node == node), None)
         if pod is None:
             return HookLog(hook=hook, unread="its pod no longer exists")
         if not pod.container:
@@ -71,12 +71,20 @@ def log_lines(log: HookLog | None) -> list[str]:
     return [f"The log of {log.hook} ends with:", *(f"  | {line}" for line in log.lines)]
 
 
-def _pod(item: Object) -> _Pod:
-    statuses = (*items(item, "status", "initContainerStatuses"), *items(item, "status", "containerStatuses"))
-    own = (each for each in statuses if text(each, "name") not in ("wait", "supervisor"))  # Argo's sidecar
-    failed = [text(each, "name") for each in own if _has_not_succeeded(each)]
-    container = "main" if "main" in failed else next(iter(failed), "")
-    return _Pod(text(item, "metadata", "name"), annotation(item, NODE_ID) or "", container)
+def _read_pod(pod: Object) -> _Pod:
+    return _Pod(text(pod, "metadata", "name"), annotation(pod, NODE_ID) or "", _failed_container(pod))
+
+
+def _failed_container(pod: Object) -> str:
+    failed = []
+    for status in (*items(pod, "status", "initContainerStatuses"), *items(pod, "status", "containerStatuses")):
+        name = text(status, "name")
+        is_argo_sidecar = name in ("wait", "supervisor")
+        if not is_argo_sidecar and _has_not_succeeded(status):
+            failed.append(name)
+    if "main" in failed:
+        return "main"
+    return failed[0] if failed else ""
 
 
 def _has_not_succeeded(status: Object) -> bool:

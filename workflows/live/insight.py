@@ -1,6 +1,4 @@
-"""The model of a notice that `status` shows: one condition that needs an operator's attention, with the commands to
-run.
-"""
+"""The model of a notice: one condition that needs an operator's attention, with the commands to run."""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -44,13 +42,11 @@ class RemedyDocument(Document):
     """The steps that must come before it, in order."""
 
 
-Remedies = Annotated[
-    tuple[Remedy, ...],
-    PlainSerializer(
-        lambda remedies: tuple(RemedyDocument.model_validate(as_json(each)) for each in remedies),
-        return_type=tuple[RemedyDocument, ...],
-    ),
-]
+def _as_documents(remedies: tuple[Remedy, ...]) -> tuple[RemedyDocument, ...]:
+    return tuple(RemedyDocument.model_validate(as_json(remedy)) for remedy in remedies)
+
+
+Remedies = Annotated[tuple[Remedy, ...], PlainSerializer(_as_documents)]
 
 
 class Insight(BaseModel):
@@ -93,29 +89,29 @@ class Insight(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _with_commands(cls, given: dict[str, Any]) -> dict[str, Any]:
-        remedies = by_loss(_REMEDIES.validate_python(given.get("remedies", ())))
-        return {
-            "commands": tuple(command for each in remedies for command in each.commands),
-            **given,
-            "remedies": remedies,
-        }
+    def _with_commands(cls, fields: dict[str, Any]) -> dict[str, Any]:
+        """Sort the remedies, and make their commands the default of `commands`."""
+        remedies = by_loss(_REMEDIES.validate_python(fields.get("remedies", ())))
+        commands: list[str] = []
+        for remedy in remedies:
+            commands += remedy.commands
+        return {"commands": tuple(commands), **fields, "remedies": remedies}
 
 
 _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 
 
-def notice(level: Level, finding: Finding, **more: Any) -> Insight:
+def notice(level: Level, finding: Finding, **overrides: Any) -> Insight:
     """Return the notice for a finding. Its text refers to the commands, which `status` prints below it."""
-    what, commands = sentences.referring(finding)
+    message, commands = sentences.referring(finding)
     cause = f"{finding.machine} {finding.text}" if finding.machine else whole(finding)
-    fields = {"what": what, "commands": commands, "headline": cause, "details": tuple(clauses(cause)), **more}
+    fields = {"what": message, "commands": commands, "headline": cause, "details": tuple(clauses(cause)), **overrides}
     fields |= {"cause": cause, "key": f"{finding.subject} {finding.key}", "routine": finding.key == ROUTINE}
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
 
 
-def worst_first(found: Iterable[Insight]) -> tuple[Insight, ...]:
-    return tuple(sorted(found, key=lambda insight: list(Level).index(insight.level)))
+def worst_first(insights: Iterable[Insight]) -> tuple[Insight, ...]:
+    return tuple(sorted(insights, key=lambda insight: list(Level).index(insight.level)))
 
 
 def ours(verb: str, snapshot: Snapshot, *flags: str) -> str:

@@ -23,7 +23,7 @@ UNKNOWN = "unknown until a run evaluates it"
 
 
 def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Poll:
-    """Return the poll with `memory.waits` filled in, so that the gate's plan is the one that a run would make."""
+    """Return the poll with `run_state.waits` filled in, so that the gate's plan is the one that a run would make."""
     live = run if run and run.live else None
     stored: list[Wait] = []
     permitted: set[str] = set()
@@ -64,30 +64,37 @@ def _delays(wait: Wait) -> bool:
 
 def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     """Return what a run would wait for before this removal. Waits that the CLI cannot evaluate come last."""
-    # Reading a baseline takes a run only a moment.
-    found = [wait for wait in waits(poll.once(_as_a_run), pool, removal) if wait.rule != "baseline"]
-    known = [each for each in found if not any(_as_unknown(poll, each))]
-    return list(dict.fromkeys((*known, *(unknown for each in found for unknown in _as_unknown(poll, each)))))
+    known: list[Wait] = []
+    unknown: list[Wait] = []
+    for wait in waits(poll.once(_as_a_run), pool, removal):
+        if wait.rule == "baseline":  # reading one takes a run only a moment
+            continue
+        if reworded := _as_unknown(poll, wait):
+            unknown.append(reworded)
+        else:
+            known.append(wait)
+    return list(dict.fromkeys(known + unknown))
 
 
 def _as_a_run(poll: Poll) -> Poll:
     return replace(poll, run_state=replace(poll.run_state, observes=False, connected=False))  # the Secret may be unread
 
 
-def _as_unknown(poll: Poll, wait: Wait) -> Iterator[Wait]:
-    """Yield the wait in the CLI's words, if it only stands for a result that the CLI does not have."""
-    unprobed = [
-        each for each in parse_probes(poll.parameters.preconditions) if each not in poll.snapshot.probed.outcomes
-    ]
+def _as_unknown(poll: Poll, wait: Wait) -> Wait | None:
+    """Return the wait in the CLI's words, if it only stands for a result that the CLI does not have."""
     if wait.rule == "check":
-        yield replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
-    elif wait.rule == "workload":
-        yield replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN}")
-    elif wait.rule == "downtime":
-        yield replace(wait, reason=f"whether {wait.about} is {UNKNOWN}", until=None, key=ROUTINE)
-    elif wait.rule == "heartbeat" and (found := poll.snapshot.heartbeats) and found.error:
+        return replace(wait, reason=f"whether {wait.about} passes is {UNKNOWN}", remedies=())
+    if wait.rule == "workload":
+        return replace(wait, reason=f"whether {wait.about} work again is {UNKNOWN}")
+    if wait.rule == "downtime":
+        return replace(wait, reason=f"whether {wait.about} is {UNKNOWN}", until=None, key=ROUTINE)
+    heartbeats = poll.snapshot.heartbeats
+    if wait.rule == "heartbeat" and heartbeats and heartbeats.error:
         reason = f"whether the heartbeats are fresh is {UNKNOWN}"
-        yield replace(wait, reason=reason, seen=f"from this machine: {found.error}", key=ROUTINE, remedies=())
-    elif any(wait.rule in RULES_OF[probe] for probe in unprobed):
+        return replace(wait, reason=reason, seen=f"from this machine: {heartbeats.error}", key=ROUTINE, remedies=())
+    probes = parse_probes(poll.parameters.preconditions)
+    unprobed = [probe for probe in probes if probe not in poll.snapshot.probed.outcomes]
+    if any(wait.rule in RULES_OF[probe] for probe in unprobed):
         reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {UNKNOWN}"
-        yield Wait("unknown", reason, key=ROUTINE, pool=wait.pool, before=wait.before)
+        return Wait("unknown", reason, key=ROUTINE, pool=wait.pool, before=wait.before)
+    return None

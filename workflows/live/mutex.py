@@ -15,26 +15,28 @@ from workflows.live.situation import Situation
 UNFINISHED = "workflows.argoproj.io/completed=false"
 
 
-def holder_of_queued_run(now: Situation) -> Iterator[Insight]:
-    """Yield a notice if the next run waits for the mutex. If another run held it, that one would be `now.live`."""
-    run = now.live
+def holder_of_queued_run(situation: Situation) -> Iterator[Insight]:
+    """Yield a notice if the next run waits for the mutex. A run that held it would be the active one."""
+    run = situation.live
     if run and run.phase == "Pending" and run.behind:
         yield _notice(run.behind, f"run {run.name} waits for it")
 
 
-def holder_without_a_run(cluster: ManagementCluster, now: Situation) -> Iterator[Insight]:
+def holder_without_a_run(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
     """Yield a notice if a run would have to wait for the mutex. This takes a request, so only `explain` asks."""
-    target = now.poll.snapshot.cluster
+    if situation.live:
+        return
+    workload = situation.poll.snapshot.cluster
 
     def name_if_holder(workflow: Object) -> str:
-        return text(workflow, "metadata", "name") if mutex.holds(workflow, target.namespace, target.name) else ""
+        return text(workflow, "metadata", "name") if mutex.holds(workflow, workload.namespace, workload.name) else ""
 
     try:
-        names = [] if now.live else cluster.list(WORKFLOW, now.namespace, UNFINISHED, name_if_holder)
+        names = cluster.list(WORKFLOW, situation.namespace, UNFINISHED, name_if_holder)
     except (Forbidden, NotServed, Malformed):
         return  # the runs could not be listed either, and `status` says that
     for name in filter(None, names):
-        yield _notice(f"{now.namespace}/{name}", "a run would wait for it")
+        yield _notice(f"{situation.namespace}/{name}", "a run would wait for it")
 
 
 def _notice(holder: str, effect: str) -> Insight:
@@ -45,5 +47,5 @@ def _notice(holder: str, effect: str) -> Insight:
         f"argo stop -n {namespace} {name}",
         Risk.SAFEGUARDS,
     )
-    what = f"Workflow {namespace}/{name} holds the cluster's mutex, so {effect}"
-    return Insight(level=Level.INFO, what=what, details=(what,), remedies=(look, stop))
+    message = f"Workflow {namespace}/{name} holds the cluster's mutex, so {effect}"
+    return Insight(level=Level.INFO, what=message, details=(message,), remedies=(look, stop))

@@ -19,31 +19,35 @@ BLIP = timedelta(seconds=60)
 """How long a member's health may be unknown. One failed connection to etcd makes kubeadm doubt every member."""
 
 
-def lost_quorum(now: Situation) -> Iterator[Insight]:
+def lost_quorum(situation: Situation) -> Iterator[Insight]:
     """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
-    poll = now.poll
+    poll = situation.poll
     members = _members(poll)
-    down = [machine for machine in members if _is_down(machine, poll)]
-    spare = len(members) - len(down) - quorum(len(members))
     if not members or any(machine.unread for machine in poll.snapshot.machines):
         return
+    down = [machine for machine in members if _is_down(machine, poll)]
+    alive = len(members) - len(down)
+    spare = alive - quorum(len(members))
     if any(pool.etcd_healthy for pool in poll.snapshot.pools) and not is_unreachable(poll.snapshot):
-        spare += sum(machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause for machine in down)  # they run
+        # A kubelet that reports NotReady is running, and the provider says that its etcd member is too.
+        spare += sum(machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause for machine in down)
     if spare < 0:
-        suspects, why = down, f"{len(down)} of {len(members)} etcd members are down or unknown ({names(down)})"
-    elif spare == 0 and is_unreachable(poll.snapshot) and len(members) - len(down) < _replicas(poll):
-        suspects, why = members, "the workload cluster's API went away while etcd could not spare another member"
+        suspects = down
+        reason = f"{len(down)} of {len(members)} etcd members are down or unknown ({names(down)})"
+    elif spare == 0 and is_unreachable(poll.snapshot) and alive < _replicas(poll):
+        suspects = members
+        reason = "the workload cluster's API went away while etcd could not spare another member"
     else:
         return
     describe = describe_machines(poll, *suspects)
     yield Insight(
         level=Level.ERROR,
         rule="quorum",
-        what=f"etcd has probably lost quorum: {why}",
+        what=f"etcd has probably lost quorum: {reason}",
         impact="Bring a control-plane node back, and delete nothing.",
         commands=(describe,),
         headline="etcd has probably lost quorum: bring a control-plane node back, and delete nothing",
-        details=(why,),
+        details=(reason,),
         remedies=(
             inspection(f"check the power, console and network of {names(suspects)}", describe),
             safe("power on or restart a node that is down, and keep its disk"),
@@ -61,8 +65,14 @@ def _members(poll: Poll) -> list[Machine]:
         return []
     machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     newest = max(machines, key=lambda machine: machine.created_at, default=None)
-    joined = (m for m in machines if m.node and not (m.deleting_since or m.leaving or m.foreign))
-    return [m for m in joined if not (m is newest and may_be_starting(m, poll) and counts_as_down(m, poll))]
+    members = []
+    for machine in machines:
+        if not machine.node or machine.deleting_since or machine.leaving or machine.foreign:
+            continue
+        if machine is newest and may_be_starting(machine, poll) and counts_as_down(machine, poll):
+            continue
+        members.append(machine)
+    return members
 
 
 def _is_down(machine: Machine, poll: Poll) -> bool:

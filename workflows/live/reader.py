@@ -11,11 +11,11 @@ if TYPE_CHECKING:
     from workflows.live.situation import Reader
     from workflows.terminal.options import Target
 
-OF_A_RUN = tuple(knob.name for knob in ASKED if knob.name not in ("clusterName", "clusterNamespace"))
+OF_A_RUN = tuple(spec.name for spec in ASKED if spec.name not in ("clusterName", "clusterNamespace"))
 """Names of all run parameters except those that select the Cluster."""
 
 
-def reader(client: "Client", where: "Target", name: str = "") -> "Reader":
+def reader(client: "Client", target: "Target", name: str = "") -> "Reader":
     """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     from guards.kube.capi.observe import Observer
     from guards.output.journal import Journal
@@ -24,7 +24,7 @@ def reader(client: "Client", where: "Target", name: str = "") -> "Reader":
     from workflows.live.situation import Reader
 
     client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
-    mode = detect(client, where.namespace, where.parameters)
-    parameters = mode.applied_to(where.parameters, where.given)
+    mode = detect(client, target.namespace, target.parameters)
+    parameters = mode.applied_to(target.parameters, target.given)
     poller = Poller(Observer(client, client, parameters), client, Journal(sys.stderr))
-    return Reader(client, poller, where.namespace, name, (client.reads, poller.observer.pace), mode)
+    return Reader(client, poller, target.namespace, name, (client.reads, poller.observer.pace), mode)

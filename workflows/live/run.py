@@ -194,7 +194,7 @@ def _current_step(steps: list[Step], suspension: suspensions.Suspension | None, 
 
 def _blocking_message(workflow: Object, phase: str, blocked_nodes: list[Object]) -> str:
     if blocked_nodes:
-        return _why(blocked_nodes[-1])
+        return _node_message(blocked_nodes[-1])
     if phase == "Pending":  # such as a Workflow that waits for its mutex
         return text(workflow, "status", "message")
     return ""
@@ -214,8 +214,10 @@ def _is_blocked(node: Object) -> bool:
     return pending and text(node, "message") not in ("", *STARTING)
 
 
-def _why(node: Object) -> str:
-    hook, message = HOOK.search(text(node, "name")), text(node, "message")
+def _node_message(node: Object) -> str:
+    """Return the node's message, after the name of its hook if it belongs to one."""
+    hook = HOOK.search(text(node, "name"))
+    message = text(node, "message")
     return f"{PHASES[hook[1]]} hook {hook[2]}: {message}" if hook else message
 
 
@@ -228,8 +230,8 @@ def _creator(workflow: Object) -> str:
     submitter = annotation(workflow, SUBMITTED_BY)
     if submitter == BY_THE_BACKSTOP and origin_of(workflow, "") is not Origin.BACKSTOP:
         submitter = ""  # a person has resubmitted the backstop's run
-    named = (*(label(workflow, key) for key in CREATOR), submitter)
-    return printable(next(filter(None, named), ""), 63)
+    candidates = (*(label(workflow, key) for key in CREATOR), submitter)
+    return printable(next(filter(None, candidates), ""), 63)
 
 
 def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:

@@ -12,24 +12,29 @@ from workflows.live.progress import time_left
 from workflows.live.situation import Situation
 
 
-def run_limits(now: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:
-    for finding in _findings(now, deadline):
+def run_limits(situation: Situation, deadline: timedelta | None = None) -> Iterator[Insight]:
+    """Warn if the rollout will outlast the run's deadline, or outgrow its Workflow."""
+    for finding in _findings(situation, deadline):
         impact = " ".join(f"{_capitalized(remedy.text)}." for remedy in finding.remedies)
-        what = _capitalized(finding.text)
-        yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=what, impact=impact)
+        message = _capitalized(finding.text)
+        yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=message, impact=impact)
 
 
-def _findings(now: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
+def _findings(situation: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
     """`deadline` applies if the steps enforce none. It defaults to that of the installed WorkflowTemplate."""
-    poll = replace(now.in_run_scope, run_state=with_history(now.poll.run_state, now.lease_state))
-    snapshot, run, progress = poll.snapshot, now.live, now.lease_state.progress
+    poll = replace(situation.in_run_scope, run_state=with_history(situation.poll.run_state, situation.lease_state))
+    snapshot = poll.snapshot
+    run = situation.live
+    progress = situation.lease_state.progress
     used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
     done = 0
-    if run and progress and now.lease_state.progress_run == run.uid:
-        used -= progress.waited + (snapshot.taken_at - (progress.waiting_since or snapshot.taken_at))
+    if run and progress and situation.lease_state.progress_run == run.uid:
+        used -= progress.waited  # deliberate waits do not count against the deadline
+        if progress.waiting_since:
+            used -= snapshot.taken_at - progress.waiting_since
         done = progress.replaced
-    left = time_left(now.in_run_scope, now.usual)
-    limit = poll.parameters.deadline or deadline or now.mode.deadline
+    left = time_left(situation.in_run_scope, situation.usual)
+    limit = poll.parameters.deadline or deadline or situation.mode.deadline
     yield from past_the_deadline(poll, limit, used, left.time if left else None)
     yield from fills_the_workflow(poll, done)
 

@@ -10,6 +10,7 @@ from guards.core.verdict import Finding
 from guards.kube.capi.control_planes import registry
 from guards.kube.fields import label
 from guards.kube.ports import ManagementCluster
+from guards.parameters import Parameters
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.remedies import safe
 from guards.shared.storage import parse_storage
@@ -42,17 +43,23 @@ def safeguards(situation: Situation) -> Safeguards | None:
         off.append("protect" if label(permit, BUDGET_LABEL) is None else "protect: strict")
     if installed.hooks and not situation.mode.tries_hooks:
         off.append("tryHooks")
+    off += _disabled_preconditions(installed)
+    storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
+    return Safeguards(off=tuple(off), storage=tuple(storage))
+
+
+def _disabled_preconditions(installed: Parameters) -> list[str]:
+    enabled = parse_probes(installed.preconditions).keys() - {Probe.STORAGE}
+    if not enabled:
+        return ["preconditions"]
     probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.LOCAL_VOLUMES]
     adapter = registry.of_provider(installed.control_plane_provider)
     if adapter and adapter.uses_talos:
         probes.append(Probe.TALOSCTL)
-    if enabled := parse_probes(installed.preconditions).keys() - {Probe.STORAGE}:
-        off += [f"preconditions.{probe}" for probe in probes if probe not in enabled]
-        off += [] if installed.all_volumes else ["preconditions.allVolumes"]
-    else:
-        off.append("preconditions")
-    storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
-    return Safeguards(off=tuple(off), storage=tuple(storage))
+    keys = [f"preconditions.{probe}" for probe in probes if probe not in enabled]
+    if not installed.all_volumes:
+        keys.append("preconditions.allVolumes")
+    return keys
 
 
 def unaccounted_volumes(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:

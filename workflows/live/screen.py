@@ -31,63 +31,73 @@ def screen(status: Status, width: int, *, wide: bool = False) -> Iterator[Styled
 
     `wide` lists every machine.
     """
-    yield from ((line, style) for text, style in _head(status) for line in wrapped(text, width))
-    yield from _pools(status, width)
-    yield from _machines(status, width, wide)
-    yield from _replacements(status, width)
+    for text, style in _header(status):
+        yield from _styled(wrapped(text, width), style)
+    yield from _pool_table(status, width)
+    yield from _machine_table(status, width, wide)
+    yield from _replacement_table(status, width)
     for insight in status.insights:
         yield "", ""
         yield from insight_lines(insight, status.looked_at, width)
 
 
-def _head(status: Status) -> Iterator[Styled]:
-    versions = " → ".join(", ".join(each) for each in (status.version_from, status.version_to) if each)
-    gate = _gate(status.gate) if status.gate else ""
-    yield "   ".join(filter(None, (f"{status.namespace}/{status.cluster}", versions, gate, _left(status)))), "bold"
-    yield (_run(status.run, status.looked_at) if status.run else "no runs found"), "dim"
+def _styled(lines: Sequence[str], style: str = "") -> list[Styled]:
+    return [(line, style) for line in lines]
+
+
+def _header(status: Status) -> Iterator[Styled]:
+    sides = [", ".join(versions) for versions in (status.version_from, status.version_to) if versions]
+    title = [f"{status.namespace}/{status.cluster}"]
+    if sides:
+        title.append(" → ".join(sides))
+    if status.gate:
+        title.append(_gate_label(status.gate))
+    if status.left:
+        left = about(timedelta(seconds=status.left.seconds))
+        title.append(f"about {left} left, based on {status.left.source.label}")
+    yield "   ".join(title), "bold"
+    yield (_run_line(status.run, status.looked_at) if status.run else "no runs found"), "dim"
     if status.safeguards and status.safeguards.storage:
         yield f"storage: {', '.join(status.safeguards.storage)}", "dim"
     if status.safeguards and status.safeguards.off:
         yield f"safeguards that are off: {', '.join(status.safeguards.off)}", "yellow"
 
 
-def _gate(gate: GateStatus) -> str:
+def _gate_label(gate: GateStatus) -> str:
     if missed := [entry.pool for entry in gate.ungated if not entry.intended]:
         return f"gate {gate.state} for {few(missed)}"
     exceptions = f", except for {few(entry.pool for entry in gate.ungated)}" if gate.ungated else ""
     return f"gate {gate.state}{exceptions}"
 
 
-def _left(status: Status) -> str:
-    return (
-        f"about {about(timedelta(seconds=status.left.seconds))} left, based on {status.left.source.label}"
-        if status.left
-        else ""
-    )
-
-
-def _run(run: RunStatus, now: datetime) -> str:
+def _run_line(run: RunStatus, now: datetime) -> str:
     if run.exit is not None:
         ago = about(now - (run.ended_at or now))
         return f"run {run.name} ended {ago} ago with exit code {run.exit}: {run.gist}"
-    looked = f"; holds the lock, polled {about(now - run.looked_at)} ago" if run.looked_at else ""
-    return f"run {run.name}: {activity(run)}, started by {starter(run)} {about(now - run.created_at)} ago{looked}"
+    last_poll = f"; holds the lock, polled {about(now - run.looked_at)} ago" if run.looked_at else ""
+    return f"run {run.name}: {activity(run)}, started by {starter(run)} {about(now - run.created_at)} ago{last_poll}"
 
 
 def activity(run: RunStatus) -> str:
     """Return a label for the run's current activity: its suspension, its step or its phase."""
-    if run.is_stopping and run.suspended_for is not SuspendedFor.MANUAL:
+    if run.suspended_for is SuspendedFor.MANUAL:  # such a run cannot even stop
+        return "suspended in Argo"
+    if run.is_stopping:
         return "stopping"
-    suspended = {SuspendedFor.MANUAL: "suspended in Argo", SuspendedFor.CHECK: "suspended for a check"}
-    if run.step == WAIT:
-        suspended[SuspendedFor.WINDOW] = "suspended for a window"
-    return (run.suspended_for and suspended.get(run.suspended_for)) or run.step or run.phase.lower()
+    if run.suspended_for is SuspendedFor.CHECK:
+        return "suspended for a check"
+    if run.suspended_for is SuspendedFor.WINDOW and run.step == WAIT:
+        return "suspended for a window"
+    return run.step or run.phase.lower()
 
 
 def starter(run: RunStatus) -> str:
+    """Return the words that follow "started by"."""
     if run.origin is Origin.BACKSTOP:
         return "the backstop"
-    return "a change" if run.origin is Origin.TRIGGER else run.creator or "hand"
+    if run.origin is Origin.TRIGGER:
+        return "a change"
+    return run.creator or "hand"
 
 
 def about(time: timedelta) -> str:
@@ -96,19 +106,23 @@ def about(time: timedelta) -> str:
     return format_duration(timedelta(seconds=seconds if seconds < 600 else seconds // 60 * 60))
 
 
-def _pools(status: Status, width: int) -> Iterator[Styled]:
-    gate = {(each.kind, each.pool): each.state.value for each in status.gate.pending} if status.gate else {}
-    heading = ("POOL", "READY", "UPDATED", "DELETING", "DOWN", "GATE")
-    rows = [heading, *((*_pool(pool), gate.get((pool.kind, pool.name), "")) for pool in status.pools)]
+def _pool_table(status: Status, width: int) -> Iterator[Styled]:
+    pending = status.gate.pending if status.gate else ()
+    admissions = {(removal.kind, removal.pool): removal.state.value for removal in pending}
+    rows: list[tuple[str, ...]] = [("POOL", "READY", "UPDATED", "DELETING", "DOWN", "GATE")]
+    for pool in status.pools:
+        admission = admissions.get((pool.kind, pool.name), "")
+        rows.append((*_pool_row(pool), admission))
     yield from _table(rows, ["yellow" if pool.down else "" for pool in status.pools], width)
 
 
-def _pool(pool: PoolStatus) -> tuple[str, ...]:
-    ready, updated = f"{pool.ready}/{pool.replicas}", f"{pool.updated}/{pool.replicas}"
+def _pool_row(pool: PoolStatus) -> tuple[str, ...]:
+    ready = f"{pool.ready}/{pool.replicas}"
+    updated = f"{pool.updated}/{pool.replicas}"
     return pool.name, ready, updated, str(pool.deleting), f"{pool.down} ({pool.allowed} allowed)"
 
 
-def _machines(status: Status, width: int, wide: bool) -> Iterator[Styled]:
+def _machine_table(status: Status, width: int, wide: bool) -> Iterator[Styled]:
     """Yield a row for each machine in transition and for the next few to be replaced, and a count of the rest."""
     moving = [machine for machine in status.machines if machine.phase not in AT_REST]
     queued = [machine for machine in status.machines if machine.phase is Phase.OUTDATED]
@@ -116,43 +130,49 @@ def _machines(status: Status, width: int, wide: bool) -> Iterator[Styled]:
     shown = [*moving, *queued, *done] if wide else [*moving, *queued[:QUEUED]]
     if shown:
         heading = ("MACHINE", "STATE", "FOR", "USUALLY", "VERSION", "POOL", "REASON")
-        rows = [heading, *(_machine(machine, status.looked_at, wide) for machine in shown)]
+        rows = [heading, *(_machine_row(machine, status.looked_at, wide) for machine in shown)]
         yield from _table(rows, ["dim" if machine.phase in AT_REST else "" for machine in shown], width)
     if len(queued) > QUEUED and not wide:
         yield f"and {len(queued) - QUEUED} more to be replaced", "dim"
 
 
-def _machine(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
-    lasted = about(now - machine.since) if machine.since else ""
+def _machine_row(machine: MachineStatus, now: datetime, wide: bool) -> tuple[str, ...]:
+    elapsed = about(now - machine.since) if machine.since else ""
     usual = about(timedelta(seconds=machine.usual_seconds)) if machine.usual_seconds else ""
     state = ", ".join(filter(None, (machine.state or machine.phase, machine.delay)))
-    more = (machine.version, machine.pool) if wide else ("", "")
-    return machine.name, state, lasted, usual, *more, printable(machine.waits_for, 1_000)
+    wide_cells = (machine.version, machine.pool) if wide else ("", "")
+    return machine.name, state, elapsed, usual, *wide_cells, printable(machine.waits_for, 1_000)
 
 
-def _replacements(status: Status, width: int) -> Iterator[Styled]:
-    rows = [
-        (printable(each.name, 253), printable(each.successor, 253), about(status.looked_at - each.opened_at),
-         printable(each.waiting_for, 1_000))
-        for each in (status.gate.replacements if status.gate else ())
-    ]  # fmt: skip
-    if rows:
-        yield from _table([("OPEN REPLACEMENT", "SUCCESSOR", "FOR", "WAITS FOR"), *rows], [""] * len(rows), width)
+def _replacement_table(status: Status, width: int) -> Iterator[Styled]:
+    if not status.gate or not status.gate.replacements:
+        return
+    heading = ("OPEN REPLACEMENT", "SUCCESSOR", "FOR", "WAITS FOR")
+    rows = []
+    for record in status.gate.replacements:
+        name = printable(record.name, 253)
+        successor = printable(record.successor, 253)
+        age = about(status.looked_at - record.opened_at)
+        rows.append((name, successor, age, printable(record.waiting_for, 1_000)))
+    yield from _table([heading, *rows], [""] * len(rows), width)
 
 
 def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -> Iterator[Styled]:
     yield "", ""
     for lines, style in zip(table(rows, width), ["bold", *styles], strict=True):
-        yield from ((line, style) for line in lines)
+        yield from _styled(lines, style)
 
 
 def insight_lines(insight: Insight, now: datetime | None, width: int) -> Iterator[Styled]:
     mark, style = MARKS[insight.level]
-    what = printable(insight.cause if insight.choices else insight.what, 1_000)
-    what += f" (for {about(now - insight.since)})" if insight.since and now else ""
-    what += f" [{insight.rule}]" if insight.rule else ""
-    yield from ((line, style) for line in wrapped(f"{mark} {what}", width))
-    yield from ((line, "") for line in wrapped(f"  {insight.impact}", width))
+    message = printable(insight.cause if insight.choices else insight.what, 1_000)
+    if insight.since and now:
+        message += f" (for {about(now - insight.since)})"
+    if insight.rule:
+        message += f" [{insight.rule}]"
+    yield from _styled(wrapped(f"{mark} {message}", width), style)
+    yield from _styled(wrapped(f"  {insight.impact}", width))
     for choice in insight.choices:
-        yield from ((line, "") for line in wrapped(f"  - {printable(choice, 1_000)}", width, " " * 4))
-    yield from ((f"    {as_typed(command)}", COMMAND) for command in insight.commands)
+        yield from _styled(wrapped(f"  - {printable(choice, 1_000)}", width, " " * 4))
+    for command in insight.commands:
+        yield f"    {as_typed(command)}", COMMAND

@@ -19,31 +19,33 @@ MOST = 5
 """The number of objects that are named for one storage system."""
 
 
-def missing_copies(cluster: ManagementCluster, now: Situation) -> Iterator[Insight]:
+def missing_copies(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
     """Yield a warning for each storage system that has fewer copies alive than configured, or a note if it is unread.
 
     It needs no run, because copies are also missing after a run has failed.
     """
-    target = now.poll.snapshot.cluster
-    workload = WorkloadCluster(target.namespace, target.name, secrets_in(cluster, now.namespace))
-    for entry in parse_storage(now.poll.parameters.storage):
+    target = situation.poll.snapshot.cluster
+    workload = WorkloadCluster(target.namespace, target.name, secrets_in(cluster, situation.namespace))
+    for entry in parse_storage(situation.poll.parameters.storage):
         try:
             with workload.session(KUBECONFIGS, TIMEOUT) as client:
                 missing = copies_of(entry, client).missing
         except (KubeError, OSError, Unusable, ValueError) as error:
-            what = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), SEEN_LIMIT)}"
-            yield Insight(level=Level.INFO, what=what, details=(what,))
+            message = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), SEEN_LIMIT)}"
+            yield Insight(level=Level.INFO, what=message, details=(message,))
             continue
         if missing:
             yield _warning(entry, missing)
 
 
 def _warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
-    more = [f"{len(missing) - MOST} more objects of {entry.name} lack copies"] if missing[MOST:] else []
+    details = [shortage.text for shortage in missing[:MOST]]
+    if len(missing) > MOST:
+        details.append(f"{len(missing) - MOST} more objects of {entry.name} lack copies")
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",
         remedies=(in_workload_cluster(missing[0].look),),
         avoid=("Do not remove or reboot another machine with data until the copies are back.",),
-        details=(*(each.text for each in missing[:MOST]), *more),
+        details=tuple(details),
     )

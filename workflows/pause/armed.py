@@ -25,11 +25,11 @@ def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable
     polled: bool = False
     told: set[str] = set()
 
-    def poll(now: Situation) -> None:
+    def poll(situation: Situation) -> None:
         nonlocal polled, told
         if polled:
             lines: list[str] = []
-            lines += pull(cluster, now.poll.snapshot, to_pause(now.poll), lines.append)
+            lines += pull(cluster, situation.poll.snapshot, to_pause(situation.poll), lines.append)
             for line in lines:
                 if line not in told:  # a failed write is retried at every poll
                     tell(line)

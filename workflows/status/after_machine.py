@@ -19,52 +19,56 @@ from workflows.terminal.person import whoami
 from workflows.terminal.problem import Problem
 
 
-def needs_a_run(now: Situation) -> bool:
+def needs_a_run(situation: Situation) -> bool:
     """Return whether a machine may be under way. If not, a plain stop does the same. Raises Problem."""
-    if not is_gated(now.poll.snapshot):
-        raise _refusal(now, "the gate is not in effect, so only `brake` can keep Cluster API from the next machine")
-    if now.unread:
-        raise _refusal(now, f"could not read {now.unread[0]}")
-    run = _begun_run(now)
+    if not is_gated(situation.poll.snapshot):
+        raise _refusal(
+            situation, "the gate is not in effect, so only `brake` can keep Cluster API from the next machine"
+        )
+    if situation.unread:
+        raise _refusal(situation, f"could not read {situation.unread[0]}")
+    run = _begun_run(situation)
     # A run that waits for the fleet's slot has no pod, and would notice the request only at its turn.
-    return bool(to_finish(now)) or (run is not None and not run.in_queue)
+    return bool(to_finish(situation)) or (run is not None and not run.in_queue)
 
 
-def stop_after_machine(cluster: ManagementCluster, now: Situation) -> list[str]:
+def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
     """Ask the active run, or else start one, and return the lines to print. Raises Problem before any change."""
-    run = _begun_run(now)
-    is_proven = (run.stops_after_machine or is_of_run(now.record, run.uid)) if run else knows_stops(now)
+    run = _begun_run(situation)
+    is_proven = (run.stops_after_machine or is_of_run(situation.record, run.uid)) if run else knows_stops(situation)
     if not is_proven:
-        raise _refusal(now, "the last run has recorded no request, so its image may be too old, and take every machine")
-    if run is None and (failures := unacknowledged(now)):
-        raise _refusal(now, f"a new run would be refused, because {failures[0].text}")
+        raise _refusal(
+            situation, "the last run has recorded no request, so its image may be too old, and take every machine"
+        )
+    if run is None and (failures := unacknowledged(situation)):
+        raise _refusal(situation, f"a new run would be refused, because {failures[0].text}")
 
-    lines = [*record_stop(cluster, now)]
-    lines += end_queued(cluster, now, [queued for queued in now.queued if queued.origin.is_automatic])
-    if now.live and now.live is not run:
-        lines.append(f"{now.live.name} {stop(cluster, now.namespace, now.live)}")
+    lines = [*record_stop(cluster, situation)]
+    lines += end_queued(cluster, situation, [queued for queued in situation.queued if queued.origin.is_automatic])
+    if situation.live and situation.live is not run:
+        lines.append(f"{situation.live.name} {stop(cluster, situation.namespace, situation.live)}")
     if run:
-        edit(cluster, WORKFLOW, now.namespace, run.name, _asked_to_stop)
-    name = run.name if run else _start_a_run(cluster, now)
+        edit(cluster, WORKFLOW, situation.namespace, run.name, _asked_to_stop)
+    name = run.name if run else _start_a_run(cluster, situation)
     lines += [
         f"{name} finishes the current machine, and takes no other. To follow it:",
-        f"  {about_runs('watch', now)}",
+        f"  {about_runs('watch', situation)}",
     ]
-    return [*lines, *after_stop(now)]
+    return [*lines, *after_stop(situation)]
 
 
-def _begun_run(now: Situation) -> Run | None:
+def _begun_run(situation: Situation) -> Run | None:
     """Return the run to ask. Nothing shows the release of one that has not begun, so that is stopped instead."""
-    for run in filter(None, (now.live, *now.queued)):
-        has_begun = is_of_run(now.record, run.uid) or now.lease_state.progress_run == run.uid
+    for run in filter(None, (situation.live, *situation.queued)):
+        has_begun = is_of_run(situation.record, run.uid) or situation.lease_state.progress_run == run.uid
         if (has_begun or run.stops_after_machine) and not run.shutdown:
             return run
     return None
 
 
-def _refusal(now: Situation, why: str) -> Problem:
-    cluster = now.poll.snapshot.cluster.name
-    command = about_runs("stop" if now.live and not now.live.shutdown else "explain", now)
+def _refusal(situation: Situation, why: str) -> Problem:
+    cluster = situation.poll.snapshot.cluster.name
+    command = about_runs("stop" if situation.live and not situation.live.shutdown else "explain", situation)
     return Problem(Exit.REFUSED, f"{cluster} cannot stop after a machine: {why}. Nothing was changed. Next: {command}")
 
 
@@ -76,18 +80,18 @@ def _asked_to_stop(workflow: Object) -> Object:
     return workflow | {"metadata": metadata | {"annotations": annotations}, "spec": spec}
 
 
-def _start_a_run(cluster: ManagementCluster, now: Situation) -> str:
+def _start_a_run(cluster: ManagementCluster, situation: Situation) -> str:
     """The name is not left to the API server, because the annotation must hold it from the start."""
-    snapshot, request = now.poll.snapshot, now.record.request
-    name = finishing_prefix(now) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
+    snapshot, request = situation.poll.snapshot, situation.record.request
+    name = finishing_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
     arguments = {
         **(request.submission.arguments if request else {}),
         "clusterName": snapshot.cluster.name,
         "clusterNamespace": snapshot.cluster.namespace,
         "scope": (Scope.WORKERS if snapshot.unsupported_control_plane else Scope.ALL).value,
     }
-    template = cluster.get(WORKFLOW_TEMPLATE_KIND, now.namespace, WORKFLOW_TEMPLATE)
-    workflow = run_workflow({"name": name}, now.namespace, arguments, label(template, INSTANCE_LABEL))
+    template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.namespace, WORKFLOW_TEMPLATE)
+    workflow = run_workflow({"name": name}, situation.namespace, arguments, label(template, INSTANCE_LABEL))
     workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
-    cluster.create(WORKFLOW, now.namespace, _asked_to_stop(workflow))
+    cluster.create(WORKFLOW, situation.namespace, _asked_to_stop(workflow))
     return name

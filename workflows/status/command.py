@@ -141,10 +141,10 @@ def explain(
 
     where = which.target()
     with which.connected() as client:
-        now = reader(client, where).poll()
-        log = hook_log(client, now.namespace, now.run) if last_failure(now) else None
-        holders = (*holder_without_a_run(client, now), *holding_volumes(client, now))
-        advised = advice(now, tuple(missing_copies(client, now)), holders, log)
+        situation = reader(client, where).poll()
+        log = hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
+        holders = (*holder_without_a_run(client, situation), *holding_volumes(client, situation))
+        advised = advice(situation, tuple(missing_copies(client, situation)), holders, log)
     if output is Stream.JSON:
         emit(advised.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
         return
@@ -170,8 +170,8 @@ def runs(
         last = ""
         if not found:
             source = reader(client, where)
-            ledger, watcher = source.lease()
-            last = remembered(ledger, record=source.ended_record(ledger, watcher))
+            lease_state, watcher = source.lease()
+            last = remembered(lease_state, record=source.ended_record(lease_state, watcher))
     nothing = ["no runs found; Argo deletes them after a week", *wrapped(last, columns())]
     table = "\n".join(rows(found, now, columns()) if found else nothing)
     documents = [run.model_dump(mode="json", by_alias=True) for run in found]
@@ -197,13 +197,13 @@ def stop(
 
     where = which.target()
     with which.connected() as client:
-        now = reader(client, where).poll()
-        finishes = after_machine and needs_a_run(now)
-        lines = stop_after_machine(client, now) if finishes else stop_now(client, now)
+        situation = reader(client, where).poll()
+        finishes = after_machine and needs_a_run(situation)
+        lines = stop_after_machine(client, situation) if finishes else stop_now(client, situation)
     for line in lines:
         typer.echo(as_typed(line))
-    if now.live is None and not finishes:
-        raise no_active_run(now)
+    if situation.live is None and not finishes:
+        raise no_active_run(situation)
 
 
 def _braked(what: str) -> None:

@@ -110,8 +110,8 @@ def _without_headline(details: Iterable[str], headline: str) -> list[str]:
     return [line for line in details if _bare(line) != _bare(headline)]
 
 
-def explanation(now: Situation) -> Explanation:
-    return rendered(advice(now))
+def explanation(situation: Situation) -> Explanation:
+    return rendered(advice(situation))
 
 
 def rendered(found: Advice) -> Explanation:

@@ -37,16 +37,16 @@ def follow(
     started = reader.poller.clock.now()
     while True:
         try:
-            now = reader.poll()
+            situation = reader.poll()
         except NotFound as error:
             return deleted(reader.namespace, reader.name) if _is_deleted(reader) else unknown(str(error))
-        show(document(now))
+        show(document(situation))
         if act:
-            act(now)
-        if now.run and now.run.result and reader.name:
-            return now.run.result
-        reader.name = now.live.name if now.live else ""
-        if idle and not now.live:
+            act(situation)
+        if situation.run and situation.run.result and reader.name:
+            return situation.run.result
+        reader.name = situation.live.name if situation.live else ""
+        if idle and not situation.live:
             idle()
             idle = None
         left = PERIOD if timeout is None else min(PERIOD, started + timeout - reader.poller.clock.now())

@@ -36,26 +36,26 @@ MOST_CAUSES = 5
 """The number of distinct machine states that are listed, and of clauses of each."""
 
 
-def activity(now: Situation, notices: Sequence[Insight]) -> str:
+def activity(situation: Situation, notices: Sequence[Insight]) -> str:
     """Return one sentence on what the rollout is doing while nothing is wrong."""
-    run = now.live
+    run = situation.live
     if run and (state := _why_not_supervising(run)):
         return state
-    if moving := _in_transition(now.poll):
-        watched = max(moving, key=lambda machine: bool(run) and machine.scope == now.lease_state.progress_step)
-        return f"The rollout is in progress: {watched.name} is {state_of(now, watched)}"
-    if wait := next(_waits(now), None):
+    if moving := _in_transition(situation.poll):
+        watched = max(moving, key=lambda machine: bool(run) and machine.scope == situation.lease_state.progress_step)
+        return f"The rollout is in progress: {watched.name} is {state_of(situation, watched)}"
+    if wait := next(_waits(situation), None):
         return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
     if any(each.rule == "back-off" for each in notices):
         return "The rollout is waiting for a controller to retry"
-    if _unfinished_scopes(now.poll):
+    if _unfinished_scopes(situation.poll):
         return "The rollout is in progress" if run else "The rollout is unfinished, and no run is active"
-    if replacements_of(now):
+    if replacements_of(situation):
         return "No machine is outdated, but the rollout is not complete"
-    if left_to_delete(now.poll.snapshot):
+    if left_to_delete(situation.poll.snapshot):
         return "No run has anything to do: some machines must be deleted by hand"
-    total = sum(pool.replicas for pool in now.poll.pools)
-    exempt = ", not counting exempt pools" if exempt_deployments(now.poll.parameters) else ""
+    total = sum(pool.replicas for pool in situation.poll.pools)
+    exempt = ", not counting exempt pools" if exempt_deployments(situation.poll.parameters) else ""
     return f"No rollout is in progress: all {total} machines are up to date and available{exempt}"
 
 
@@ -71,25 +71,25 @@ def _why_not_supervising(run: Run) -> str:
     return ""
 
 
-def _waits(now: Situation) -> Iterator[Wait]:
-    yield from (each for turn in plan(now.in_run_scope) for each in turn.waits)
-    yield from (each for each in now.poll.run_state.waits if not each.before)
+def _waits(situation: Situation) -> Iterator[Wait]:
+    yield from (each for turn in plan(situation.in_run_scope) for each in turn.waits)
+    yield from (each for each in situation.poll.run_state.waits if not each.before)
 
 
 def _in_transition(poll: Poll) -> list[Machine]:
     return [machine for machine in poll.machines if phase(machine) not in AT_REST]
 
 
-def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
+def to_look_at(situation: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
     failed = any(each.rule == "last-run" for each in problems)
-    moving = [m for m in _in_transition(now.poll) if not problems or failed or phase(m) is Phase.NOT_READY]
-    moving = [m for m in moving if not (problems and may_come_up(now.poll, m))][:3]
-    if now.live and not (moving or problems) and (wait := next(_waits(now), None)):
-        if steps := undo_hooks(now.poll, wait):
+    moving = [m for m in _in_transition(situation.poll) if not problems or failed or phase(m) is Phase.NOT_READY]
+    moving = [m for m in moving if not (problems and may_come_up(situation.poll, m))][:3]
+    if situation.live and not (moving or problems) and (wait := next(_waits(situation), None)):
+        if steps := undo_hooks(situation.poll, wait):
             yield from steps
         elif wait.rule in ("workload", "baseline") and wait.remedies:
-            yield from remedies_of(now.poll, wait)
+            yield from remedies_of(situation.poll, wait)
         elif is_failing(wait):
             yield safe("wait if the check will recover by itself, or else repair what it reports")
         elif not may_need_a_person(wait):
@@ -97,14 +97,14 @@ def to_look_at(now: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     if moving:
         which = few(machine.name for machine in moving)
         text = f"check {which}" if problems else f"Wait. To look at {which}"
-        yield inspection(text, describe_machines(now.poll, *moving))
+        yield inspection(text, describe_machines(situation.poll, *moving))
 
 
-def machine_lines(now: Situation) -> Iterator[str]:
+def machine_lines(situation: Situation) -> Iterator[str]:
     """Yield the state of the machines in transition. Machines with the same message share their lines."""
     groups: dict[tuple[str, str], list[str]] = {}
-    for machine in _in_transition(now.poll):
-        groups.setdefault((state_of(now, machine), waits_for(machine)), []).append(machine.name)
+    for machine in _in_transition(situation.poll):
+        groups.setdefault((state_of(situation, machine), waits_for(machine)), []).append(machine.name)
     for (state, why), machines in list(groups.items())[:MOST_CAUSES]:
         first, *more = clauses(why)[:MOST_CAUSES] or [""]
         yield f"{few(machines)} {'is' if len(machines) == 1 else 'are'} {state}: {first}".removesuffix(": ")
@@ -113,11 +113,11 @@ def machine_lines(now: Situation) -> Iterator[str]:
         yield f"also not available: {few(rest)}"
 
 
-def facts(now: Situation) -> Iterator[str]:
+def facts(situation: Situation) -> Iterator[str]:
     """Yield the open replacements, the work that is left, and the active run's deadline."""
-    poll = now.poll
-    if now.live:
-        yield from (f"{describe(each)} [replacement]" for each in replacements_of(now) if each.departed_at)
+    poll = situation.poll
+    if situation.live:
+        yield from (f"{describe(each)} [replacement]" for each in replacements_of(situation) if each.departed_at)
     for pool in poll.pools:
         if old := outdated(poll.snapshot, pool):
             yield f"{pool}: {len(old)} outdated ({few(machine.name for machine in old)})"
@@ -125,9 +125,9 @@ def facts(now: Situation) -> Iterator[str]:
             yield f"{pool}: {count} of {pool.replicas} machines exist"
         yield from (f"{pool}: {each}" for each in pool.unknown)
     yield from left_to_delete(poll.snapshot)
-    if now.live and now.watcher and now.lease_state.progress_step in _unfinished_scopes(poll):
-        yield from _deadline(poll, Scope(now.lease_state.progress_step))
-    if now.live and (left := estimate(now)):
+    if situation.live and situation.watcher and situation.lease_state.progress_step in _unfinished_scopes(poll):
+        yield from _deadline(poll, Scope(situation.lease_state.progress_step))
+    if situation.live and (left := estimate(situation)):
         yield f"About {about(timedelta(seconds=left.seconds))} left, based on {left.source.label}"
 
 

@@ -27,49 +27,49 @@ from workflows.live.stopped import can_finish, left_undone, to_finish
 from workflows.terminal.problem import Problem
 
 
-def stop_now(cluster: ManagementCluster, now: Situation) -> list[str]:
+def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     """Stop at once. All of it is done before a line is printed, so that a closed pipe cannot leave it half done."""
-    if now.live is None and not has_work_left(now.poll):
+    if situation.live is None and not has_work_left(situation.poll):
         return []
-    lines = [*record_stop(cluster, now)]
-    lines += end_queued(cluster, now, [run for run in now.queued if run not in now.queued_by_people])
-    if now.live:
-        lines.append(f"{now.live.name} {stop(cluster, now.namespace, now.live)}")
-    if undone := left_undone(now):
+    lines = [*record_stop(cluster, situation)]
+    lines += end_queued(cluster, situation, [run for run in situation.queued if run not in situation.queued_by_people])
+    if situation.live:
+        lines.append(f"{situation.live.name} {stop(cluster, situation.namespace, situation.live)}")
+    if undone := left_undone(situation):
         lines += ["Left undone:", *(f"  - {printable(step, 500)}" for step in undone)]
-    if can_finish(now) and not now.queued_by_people:
-        lines += [f"To {FINISH}:", f"  {about_runs('stop', now, '--after-machine')}"]
-    return [*lines, *after_stop(now)]
+    if can_finish(situation) and not situation.queued_by_people:
+        lines += [f"To {FINISH}:", f"  {about_runs('stop', situation, '--after-machine')}"]
+    return [*lines, *after_stop(situation)]
 
 
-def no_active_run(now: Situation) -> Problem:
-    return Problem(Exit.REFUSED, f"{now.poll.snapshot.cluster.name} has no active run. Next: capi-rollout runs")
+def no_active_run(situation: Situation) -> Problem:
+    return Problem(Exit.REFUSED, f"{situation.poll.snapshot.cluster.name} has no active run. Next: capi-rollout runs")
 
 
-def record_stop(cluster: ManagementCluster, now: Situation) -> Iterator[str]:
+def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[str]:
     """Record the stop in the Lease. If that fails, the runs must still be stopped."""
-    snapshot = now.poll.snapshot
+    snapshot = situation.poll.snapshot
 
     def stopped(record: RequestRecord) -> RequestRecord:
         return with_generation(with_stop(record, snapshot.server_time), snapshot)
 
     try:
-        change_record(cluster, now.poll.parameters, stopped)
+        change_record(cluster, situation.poll.parameters, stopped)
     except (KubeError, Unreadable) as error:
         yield f"The stop could not be recorded in the Lease: {error}"
-        unless = "Unless the run records it as it ends, a" if now.live else "A"
+        unless = "Unless the run records it as it ends, a" if situation.live else "A"
         yield f"{unless} repeated event or the backstop may continue the rollout."
         yield "To rule that out, repeat this command as a user who may update that Lease."
     else:
-        if now.live is None:
+        if situation.live is None:
             yield "The stop is recorded, so that neither a repeated event nor the backstop starts a run."
 
 
-def end_queued(cluster: ManagementCluster, now: Situation, runs: list[Run]) -> Iterator[str]:
+def end_queued(cluster: ManagementCluster, situation: Situation, runs: list[Run]) -> Iterator[str]:
     """End these runs. That must precede the end of the active run, which would hand them the mutex."""
     for run in runs:
         with suppress(NotFound):
-            yield f"{run.name} {stop(cluster, now.namespace, run)}"
+            yield f"{run.name} {stop(cluster, situation.namespace, run)}"
 
 
 def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
@@ -101,24 +101,24 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
     return "is stopping: it reports its result, then releases the lock and the Lease"
 
 
-def after_stop(now: Situation) -> Iterator[str]:
+def after_stop(situation: Situation) -> Iterator[str]:
     """Say what happens to the rollout next, with the commands to pause or continue it."""
-    snapshot = now.poll.snapshot
-    for run in now.queued_by_people:
+    snapshot = situation.poll.snapshot
+    for run in situation.queued_by_people:
         yield f"{run.name}, which {run.creator or 'a person'} has queued, will continue the rollout. To end it too:"
-        yield f"  argo terminate -n {now.namespace} {run.name}"
+        yield f"  argo terminate -n {situation.namespace} {run.name}"
     if not is_gated(snapshot):
         if brake := pause_commands(snapshot):
             yield "Cluster API keeps replacing machines. To pause it:"
             yield from (f"  {command}" for command in brake)
         return
     close = f"  {ours('gate close', snapshot)}"
-    is_held = any(not turn.pool.exempt for turn in plan(now.poll))
-    needs_closing = any(only_a_run_closes(now.poll, record) for record in to_finish(now))
+    is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
+    needs_closing = any(only_a_run_closes(situation.poll, record) for record in to_finish(situation))
     if active_overrides(snapshot):
         yield from ("An override still admits removals. To close it:", close)
-    elif (is_held or needs_closing) and not now.queued_by_people:
-        yield from ("The rollout is held. To continue it later:", f"  {continue_command(now)}")
-    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(now.poll) if turn.pool.exempt)
+    elif (is_held or needs_closing) and not situation.queued_by_people:
+        yield from ("The rollout is held. To continue it later:", f"  {continue_command(situation)}")
+    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(situation.poll) if turn.pool.exempt)
     if permits := outstanding(snapshot):
         yield from (f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:", close)

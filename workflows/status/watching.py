@@ -41,11 +41,11 @@ def followed(  # noqa: PLR0913 - the options of two commands
 
     last: Situation | None = None
 
-    def polled(now: "Situation") -> None:
+    def polled(situation: "Situation") -> None:
         nonlocal last
-        last = now
+        last = situation
         if act:
-            act(now)
+            act(situation)
 
     with nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE) as show:
         end = follow(reader, show, timeout, polled, lambda: say(NO_ACTIVE_RUN))

@@ -1,0 +1,138 @@
+"""The notices about a replacement that the last run has left open, and the retries that they offer."""
+
+from collections.abc import Iterator
+
+from guards.core.explain.retry_runs import NO_FAILING_CHECK, retry_runs
+from guards.core.explain.skipping import as_stored, closing
+from guards.core.freed import FreedHost
+from guards.core.gate.conditions.checks import checks_of, is_failing
+from guards.core.gate.conditions.comparisons import owes_workloads
+from guards.core.gate.conditions.hooks import successor_of
+from guards.core.gate.conditions.records import only_a_run_closes
+from guards.core.hosts.tracking import is_any_host_awaited, reads_servers
+from guards.core.replacements import Replacement
+from guards.core.verdict import Finding
+from guards.shared.hooks import Phase
+from guards.shared.remedies import Remedy, without_the_lead
+from guards.shared.rules import PRECONDITIONS
+from workflows.live.insight import Insight, Level, notice
+from workflows.live.last_failure import can_submit, last_failure
+from workflows.live.quorum import lost_quorum
+from workflows.live.replacements import describe, replacements_of
+from workflows.live.situation import Situation
+
+
+def left_open(situation: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
+    """Return the notice for an open replacement. `start` has the run that closes it, if that is to be advised."""
+    poll = situation.poll
+    message = describe(record)
+    if host := _awaited_host(situation, record):
+        reboot = f"Sidero wipes {host} only after a reboot. Without a BMC, a run reboots it or asks you to."
+        caution = "Before you reset that host yourself, check that its data exists elsewhere."
+        return Insight(
+            level=Level.WARNING,
+            rule="freed-host",
+            what=message,
+            impact=f"{reboot} {caution}",
+            remedies=start,
+            details=(message, reboot, caution),
+        )
+    if situation.mode.from_template and not only_a_run_closes(poll, record):
+        impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
+        return Insight(level=Level.INFO, rule="replacement", what=message, impact=impact, details=(message,))
+    return _unclosed_replacement(situation, record, start)
+
+
+def _awaited_host(situation: Situation, record: Replacement) -> FreedHost | None:
+    """Return the host that this replacement has freed, if no run has seen its wipe and a Machine waits for a host."""
+    if not (situation.lease_state.progress and reads_servers(situation.poll) and is_any_host_awaited(situation.poll)):
+        return None
+    hosts = situation.lease_state.progress.freed_hosts.values()
+    return next((host for host in hosts if host.machine in (record.departed, record.name)), None)
+
+
+def _unclosed_replacement(situation: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
+    details = [describe(record)]
+    impact = "No run is active, and a run closes it only after that."
+    stored = as_stored(situation.poll, record)
+    if stored and stored.available_at and stored.waiting_for != record.waiting_for:
+        last_wait = f"The last run waited for {stored.waiting_for}."
+        details.append(last_wait)
+        impact += f" {last_wait}"
+
+    commands: list[str] = []
+    for remedy in start:
+        commands += remedy.commands
+    by_hand = () if any(lost_quorum(situation)) else closing(situation.poll, record)
+    if by_hand:
+        impact += f" Closing it by hand discards {record.closing_discards}."
+        commands += by_hand[-1].commands
+    # `unfinished_revert` offers the other retries.
+    retries = [retry for retry in _retries(situation, record) if not retry.finishes_a_revert]
+    return Insight(
+        level=Level.WARNING,
+        rule="replacement",
+        what=describe(record),
+        impact=impact,
+        commands=tuple(commands),
+        headline="A replacement is still open, and no run is active",
+        details=tuple(details),
+        remedies=(*start, *retries, *by_hand),
+    )
+
+
+def unfinished_revert(situation: Situation) -> Iterator[Insight]:
+    """Warn of a successor that only a retry takes back to the earlier spec. An active run has that in its wait."""
+    if situation.live:
+        return
+    for record in replacements_of(situation):
+        for retry in _retries(situation, record):
+            if retry.finishes_a_revert:
+                text = f"The revert is not finished until {record.successor} is replaced"
+                yield notice(Level.WARNING, Finding("retry", text, remedies=(retry,), key=record.name), details=())
+
+
+def _retries(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
+    if not _may_need_a_retry(situation, record):
+        return ()
+    retries = retry_runs(situation.poll, [record])
+    if can_submit(situation) and not _has_failed_otherwise(situation) and not _seemed_to_work(situation, record):
+        return retries
+    return tuple(without_the_lead(retry) for retry in retries)
+
+
+def _has_failed_otherwise(situation: Situation) -> bool:
+    """Return whether a run since the revert has failed at something that a retry does not defer."""
+    failure = last_failure(situation)
+    if failure is None:
+        return False
+    for cause in failure.refusals:
+        if cause.rule in PRECONDITIONS or (cause.rule == "hook" and cause.key != Phase.AFTER_MACHINE):
+            return True
+    return False
+
+
+def _seemed_to_work(situation: Situation, record: Replacement) -> bool:
+    """Return whether the last run only waited for time to pass, so that an ordinary run can finish a revert."""
+    if record.pending:
+        return False
+    outcome = situation.lease_state.outcome
+    if outcome and any(cause.key == NO_FAILING_CHECK for cause in outcome.result.causes):
+        return True
+    waits = situation.lease_state.progress.waits if situation.lease_state.progress else ()
+    return any(wait.until for wait in waits) and not any(map(is_failing, waits))
+
+
+def _may_need_a_retry(situation: Situation, record: Replacement) -> bool:
+    """Return whether a hook or a check has failed on the successor, or a commit has outdated it before they passed."""
+    poll = situation.poll
+    successor = successor_of(poll, record)
+    checks = checks_of(poll, [record.pool])
+    if successor and successor.outdated:
+        return bool(record.pending or checks) or owes_workloads(poll, record)
+    for check in checks:
+        reading = poll.snapshot.readings.get(check)
+        if reading and reading.passing_since is None:
+            return True
+    failure = last_failure(situation)
+    return bool(record.pending and failure and "hook" in failure.rules)

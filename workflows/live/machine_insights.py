@@ -1,0 +1,103 @@
+"""The notices about single machines: one that does not go, is down with data, or is late."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.explain.deletions import deletion_findings
+from guards.core.explain.remedies import remedies
+from guards.core.gate.commands import describe_machines
+from guards.core.gate.conditions.maintenance import marked
+from guards.core.gate.machines.damage import recorded_last_copies
+from guards.core.model import Machine, Ready
+from guards.core.poll import is_available
+from guards.core.rollout.tracking.completion import waits_for
+from guards.core.verdict import Finding
+from guards.core.wording import are
+from guards.shared.durations import format_duration
+from guards.shared.remedies import Remedy, inspection
+from workflows.live.hosts import awaits_a_freed_host, state_of
+from workflows.live.insight import Insight, Level, notice
+from workflows.live.next_run import about_runs, unacknowledged
+from workflows.live.progress import Delay, Phase, delay, phase, since, usual_time
+from workflows.live.situation import Situation
+from workflows.live.stopped import stopped_rollout
+
+
+def held_deletions(situation: Situation) -> list[Finding]:
+    return [finding for finding in deletion_findings(situation.poll) if finding.remedies]
+
+
+def stuck_deletions(situation: Situation) -> Iterator[Insight]:
+    for finding in held_deletions(situation):
+        impact = "The rollout cannot continue until that is resolved."
+        avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
+        stuck: dict[str, object] = {}
+        if finding.gist:
+            machines = {machine.name: machine for machine in situation.poll.snapshot.machines}
+            stuck["headline"] = f"The deletion of {finding.machine} does not end"
+            stuck["since"] = machines[finding.machine].deleting_since
+        yield notice(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,), **stuck)
+
+
+def last_copies(situation: Situation) -> Iterator[Insight]:
+    """Warn of the machines that are down, and that no run removes without their names."""
+    down = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
+    if down and not situation.live:
+        yield Insight(
+            level=Level.WARNING,
+            rule="repair",
+            what=f"{are(down)} down, and may hold the last copy of some data",
+            impact="No run removes such a machine unless you name it.",
+            commands=(about_runs("explain", situation),),
+            remedies=remedies(situation.poll),
+        )
+
+
+def late_machines(situation: Situation) -> Iterator[Insight]:
+    """Yield a warning for each machine that is much slower than usual or has stalled."""
+    explained = {finding.machine for finding in held_deletions(situation)}
+    if situation.poll.parameters.enforce:  # the rule `maintenance` reports them
+        explained.update(machine.name for machine in marked(situation.poll.machines))
+    # The notice about the stop names the missing reboot.
+    if any(stopped_rollout(situation)) and not situation.live and not unacknowledged(situation):
+        explained.update(machine.name for machine in situation.poll.machines if awaits_a_freed_host(situation, machine))
+    for pool in situation.poll.pools:
+        for machine in situation.poll.snapshot.machines_in(pool):
+            usual = usual_time(situation.usual, machine)
+            lateness = delay(machine, situation.poll, usual)
+            if lateness is not Delay.NONE and machine.name not in explained:
+                yield _delay_notice(situation, machine, lateness, usual)
+
+
+def _delay_notice(situation: Situation, machine: Machine, lateness: Delay, usual: timedelta | None) -> Insight:
+    poll = situation.poll
+    # An old machine is not starting, and neither is one whose kubelet has stopped reporting.
+    has_run = machine.outdated or machine.node_ready is Ready.UNKNOWN
+    if lateness is Delay.SLOW and has_run and phase(machine) is Phase.NOT_READY:
+        summary = headline = f"{machine.name} is {Phase.NOT_READY}"
+    else:
+        comparison = f", usually {format_duration(usual)}" if usual else ""
+        summary = f"{machine.name} is {lateness}"
+        headline = f"{summary} ({state_of(situation, machine)}{comparison})"
+
+    impact = "The remaining machines are waiting for it."
+    offers: tuple[Remedy, ...] = ()
+    if lateness is Delay.STALLED:
+        impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
+        offers = remedies(poll, active=bool(situation.live))
+    check = inspection(f"check {machine.name}", describe_machines(poll, machine))
+    commands = check.commands
+    if offers:  # only `explain` says under which conditions they apply
+        commands = (check.command, about_runs("explain", situation))
+    reason = waits_for(machine)
+    return Insight(
+        level=Level.WARNING,
+        machine=machine.name,
+        what=f"{headline}: {reason}" if reason else headline,
+        since=since(machine),
+        impact=impact,
+        headline=headline,
+        details=(summary,),
+        commands=commands,
+        remedies=(*offers, check),
+    )

@@ -1,0 +1,100 @@
+"""Reconstruct a run's state and parameters, so that the CLI applies the rules as that run does."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from guards.core.checkpoint import resumed
+from guards.core.lease_state import LeaseState, is_under_way, with_history
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import is_ready
+from guards.core.rollout.advance import advance
+from guards.core.rollout.tracking.pools import pin
+from guards.core.run_state import RunState
+from guards.flags import BadInput, read_parameters
+from guards.parameters import ASKED, Parameters
+from workflows.live.mode import SETTINGS
+from workflows.live.run import Run
+
+
+def initial_state(
+    snapshot: Snapshot, lease_state: LeaseState, renewed_at: datetime | None, run: Run | None
+) -> RunState:
+    """Return the run state that the active run stored in the Lease.
+
+    If there is none, return a new state that starts at this poll.
+    """
+    if run is None or lease_state.progress is None or renewed_at is None or not is_under_way(lease_state, run.uid):
+        return with_history(RunState(started_at=snapshot.taken_at), lease_state)
+    run_state = resumed(lease_state.progress, renewed_at, snapshot.taken_at)
+    # A step restarts all ages after a long gap. In a single poll, that would make every machine look unstable.
+    return replace(run_state, ages_since=lease_state.progress.ages_since) if snapshot.gate else run_state
+
+
+def with_baselines(run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
+    """Return the run state with each pool's current spec saved as the baseline for detecting spec changes.
+
+    This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. The baseline is updated
+    only once all replicas are Ready. Until then, the added machines may be down.
+
+    At the `first` poll, every pool without a baseline gets one at once. Otherwise a pool that the last run did not
+    cover would appear newly added.
+    """
+    if first:
+        pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state.pinned
+        return replace(run_state, pinned={**pins, **run_state.pinned})
+    baselines = {pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _is_complete(pool, snapshot)}
+    return replace(run_state, pinned={**run_state.pinned, **baselines})
+
+
+def _is_complete(pool: Pool, snapshot: Snapshot) -> bool:
+    return sum(map(is_ready, snapshot.machines_in(pool))) == pool.replicas
+
+
+def with_templates(run_state: RunState, snapshot: Snapshot, lease_state: LeaseState, run: Run | None) -> RunState:
+    """Return the run state, updated with the machine template that each pool had when the active run started.
+
+    If no run has started, the pools' current templates are used.
+    """
+    if snapshot.gate is None:
+        return run_state
+    templates = {pool.uid: pool.template for pool in snapshot.pools}
+    if run and run.live and lease_state.progress and is_under_way(lease_state, run.uid):
+        templates |= {uid: baseline.template for uid, baseline in lease_state.progress.pinned.items()}
+    pins = {uid: replace(baseline, template=templates.get(uid, "")) for uid, baseline in run_state.pinned.items()}
+    return replace(run_state, pinned=pins)
+
+
+def with_timers(run_state: RunState, lease_state: LeaseState, run: Run | None) -> RunState:
+    """Return the run state with the times since which the active run has been waiting, from the Lease."""
+    stored = lease_state.progress
+    if run and run.live and stored and is_under_way(lease_state, run.uid):
+        if stored.waited != run_state.waited:
+            run_state = replace(run_state, waited=stored.waited, progress={**run_state.progress, **stored.progress})
+        return replace(
+            run_state, waiting_since=stored.waiting_since, held_since=stored.held_since, damage=stored.damage
+        )
+    return replace(run_state, waiting_since=None, held_since=None)
+
+
+def run_parameters(local: Parameters, run: Run | None) -> Parameters:
+    """Combine the parameters given to the CLI (`local`) with the arguments of the run's Workflow.
+
+    The run's arguments, such as budgets and timeouts, take precedence where they are set. The Cluster and the scope
+    always come from `local`.
+    """
+    if run is None:
+        return local
+    arguments = {}
+    inherited = {field: getattr(local, field) for field in SETTINGS.values()}
+    for spec in ASKED:
+        if value := run.parameters.get(spec.name):
+            arguments[spec.name] = value
+        else:
+            inherited[spec.field] = getattr(local, spec.field)
+    arguments["clusterName"] = local.cluster_name
+    arguments["clusterNamespace"] = local.cluster_namespace
+    arguments["scope"] = local.scope.value
+    try:
+        return read_parameters(arguments).model_copy(update=inherited)
+    except BadInput:  # the run is from another release
+        return local
