@@ -71,7 +71,7 @@ __all__ = [
     "workflow_template",
 ]
 
-_PLACES = {
+_DEFINITIONS = {
     "DrillResult": ("workflows.library.drill", "DrillResult"),
     "Fault": ("workflows.library.simulation.faults", "Fault"),
     "Hook": ("workflows.site", "Hook"),
@@ -111,9 +111,9 @@ if not TYPE_CHECKING:  # a type checker would otherwise accept any misspelt name
 
     def __getattr__(name: str) -> object:
         """Import a public API name on first use. Hera takes a second to load, and most commands do not need it."""
-        if name not in _PLACES:
+        if name not in _DEFINITIONS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        module, attribute = _PLACES[name]
+        module, attribute = _DEFINITIONS[name]
         return getattr(import_module(module), attribute)
 
     def __dir__() -> list[str]:

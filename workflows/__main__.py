@@ -1,6 +1,4 @@
-"""The CLI entry point, run as `capi-rollout COMMAND`, or as `python -m workflows COMMAND` in a
-clone of the repository.
-"""
+"""The CLI's entry point: `capi-rollout COMMAND`, or `python -m workflows COMMAND` in a clone."""
 
 import sys
 
@@ -8,12 +6,10 @@ from workflows.terminal import streams
 
 
 def main() -> None:
-    """Run the CLI. A full disk, closed pipe, bad path or Ctrl-C gives an exit code and at most one line, not a
-    traceback.
-    """
+    """Run the CLI. A full disk, a closed pipe, a bad path or Ctrl-C ends it without a traceback."""
     try:
         with streams.checked():
-            _command()
+            _run_app()
     except KeyboardInterrupt:  # during startup; later, each command handles Ctrl-C itself
         sys.exit(130)
     except streams.Unwritten as error:
@@ -24,10 +20,8 @@ def main() -> None:
         sys.exit(f"error: {error.filename}: {error.strerror}. Next: ls -ld {error.filename}")
 
 
-def _command() -> None:
-    """Run the Typer app. Shell completion always targets the installed command, so that it does not
-    attach to `python`.
-    """
+def _run_app() -> None:
+    """Run the Typer app. Shell completion is for the installed command, so that it does not attach to `python`."""
     # Imported here, because Ctrl-C prints a traceback until `main` runs.
     import typer
 
@@ -35,11 +29,11 @@ def _command() -> None:
     from workflows.cli import app
     from workflows.terminal import program
 
-    command = typer.main.get_command(app)
-    for each in (command, *command.commands.values()):  # type: ignore[attr-defined]
-        each.epilog = program.as_typed(each.epilog or "")
+    root = typer.main.get_command(app)
+    for command in (root, *root.commands.values()):  # type: ignore[attr-defined]
+        command.epilog = program.as_typed(command.epilog or "")
     completion = any(word.startswith(("--show-completion", "--install-completion")) for word in sys.argv[1:])
-    command(prog_name=PROGRAM if completion else program.name())
+    root(prog_name=PROGRAM if completion else program.name())
 
 
 if __name__ == "__main__":

@@ -1,9 +1,11 @@
 """The CLI: registers every command with its help. Commands import their implementation lazily, for a fast start."""
 
+from collections.abc import Callable
 from enum import StrEnum
 from typing import Annotated
 
 import typer
+from typer.core import TyperCommand
 
 from guards import __version__
 from workflows.connect.command import EXAMPLES as CONNECT_EXAMPLES
@@ -41,6 +43,10 @@ exit codes:
   3   refused, or a check failed     78   incompatible versions
   4   no progress within a timeout   124  --timeout expired
   130 Ctrl-C (the run continues)"""
+SCHEMA_EXAMPLES = """\b
+examples:
+  capi-rollout schema > rollout.schema.json    for completion in editors
+  capi-rollout schema status                   the format of `status -o json`"""
 
 app = typer.Typer(
     name="workflows",
@@ -53,7 +59,7 @@ app = typer.Typer(
 )
 
 
-def _version(asked: bool) -> None:
+def _print_version(asked: bool) -> None:
     if asked:
         typer.echo(f"capi-rollout {__version__}")
         raise typer.Exit
@@ -76,19 +82,10 @@ examples:
 def main(
     debug: Annotated[bool, typer.Option("--debug", help="Print a traceback for every error.")] = False,
     version: Annotated[
-        bool, typer.Option("--version", is_eager=True, callback=_version, help="Print the version.")
+        bool, typer.Option("--version", is_eager=True, callback=_print_version, help="Print the version.")
     ] = False,
 ) -> None:
     Debug.on = debug
-
-
-app.command(short_help="Install, or apply a changed rollout.yaml.", epilog=f"{INSTALL_EXAMPLES}\n\n{CODES}")(install)
-app.command(short_help="Remove the installation.", epilog=f"{UNINSTALL_EXAMPLES}\n\n{CODES}")(uninstall)
-app.command(short_help="Create the config file, rollout.yaml.", epilog=f"{INIT_EXAMPLES}\n\n{CODES}")(init)
-app.command(short_help="Give runs access to a workload cluster.", epilog=f"{CONNECT_EXAMPLES}\n\n{CODES}")(connect)
-
-
-app.command(short_help="Generate manifests from rollout.yaml.", epilog=f"{EXPORT_EXAMPLES}\n\n{CODES}")(export)
 
 
 class Schema(StrEnum):
@@ -96,58 +93,53 @@ class Schema(StrEnum):
     STATUS = "status"
 
 
-@app.command(
-    short_help="Print a JSON schema.",
-    epilog=f"""\b
-examples:
-  capi-rollout schema > rollout.schema.json    for completion in editors
-  capi-rollout schema status                   the format of `status -o json`
-
-{CODES}""",
-)
 @reported
 def schema(
     of: Annotated[
         Schema, typer.Argument(metavar="site|status", help="site: rollout.yaml. status: `status -o json`.")
-    ] = (Schema.SITE),
+    ] = Schema.SITE,
 ) -> None:
     """Print the JSON schema of rollout.yaml (the default) or of `status -o json`."""
     from workflows import site
     from workflows.live import document
 
-    typer.echo((site if of is Schema.SITE else document).schema(), nl=False)
+    typer.echo(site.schema() if of is Schema.SITE else document.schema(), nl=False)
 
 
-app.command(short_help="Validate a GitOps repository offline.", epilog=f"{VERIFY_EXAMPLES}\n{CODES}")(verify)
-app.command(short_help="Check the installation.", epilog=f"{DOCTOR_EXAMPLES}\n\n{CODES}")(doctor)
-app.command(short_help="Try the checks and hooks in real pods.", epilog=f"{DRILL_EXAMPLES}\n\n{CODES}")(drill)
+def _epilog(examples: str) -> str:
+    return f"{examples.rstrip()}\n\n{CODES}"
 
 
-app.command(short_help="Show a cluster's rollout status.", epilog=f"{status.STATUS_EXAMPLES}\n{CODES}")(status.status)
-app.command(short_help="Follow a run until it finishes.", epilog=f"{status.WATCH_EXAMPLES}\n{CODES}")(status.watch)
-app.command(short_help="Explain why a rollout is held or stalled.", epilog=f"{status.EXPLAIN_EXAMPLES}\n{CODES}")(
-    status.explain
-)
-app.command(short_help="List the runs of a cluster.", epilog=f"{status.RUNS_EXAMPLES}\n{CODES}")(status.runs)
-app.command(short_help="Summarize a finished run.", epilog=f"{REPORT_EXAMPLES}\n{CODES}")(report)
-app.command(short_help="Continue a run that waits for approval.", epilog=f"{gate.APPROVE_EXAMPLES}\n{CODES}")(
-    gate.approve
-)
-app.command(short_help="Stop a run.", epilog=f"{status.STOP_EXAMPLES}\n{CODES}")(status.stop)
-app.command(short_help="Pause a rollout.", epilog=f"{BRAKE_EXAMPLES}\n{CODES}")(brake)
-app.command(short_help="Resume a paused rollout.", epilog=f"{RELEASE_EXAMPLES}\n{CODES}")(release)
+def _register(command: Callable[..., None], summary: str, examples: str, cls: type[TyperCommand] | None = None) -> None:
+    app.command(short_help=summary, epilog=_epilog(examples), cls=cls)(command)
+
+
+_register(install, "Install, or apply a changed rollout.yaml.", INSTALL_EXAMPLES)
+_register(uninstall, "Remove the installation.", UNINSTALL_EXAMPLES)
+_register(init, "Create the config file, rollout.yaml.", INIT_EXAMPLES)
+_register(connect, "Give runs access to a workload cluster.", CONNECT_EXAMPLES)
+_register(export, "Generate manifests from rollout.yaml.", EXPORT_EXAMPLES)
+_register(schema, "Print a JSON schema.", SCHEMA_EXAMPLES)
+_register(verify, "Validate a GitOps repository offline.", VERIFY_EXAMPLES)
+_register(doctor, "Check the installation.", DOCTOR_EXAMPLES)
+_register(drill, "Try the checks and hooks in real pods.", DRILL_EXAMPLES)
+_register(status.status, "Show a cluster's rollout status.", status.STATUS_EXAMPLES)
+_register(status.watch, "Follow a run until it finishes.", status.WATCH_EXAMPLES)
+_register(status.explain, "Explain why a rollout is held or stalled.", status.EXPLAIN_EXAMPLES)
+_register(status.runs, "List the runs of a cluster.", status.RUNS_EXAMPLES)
+_register(report, "Summarize a finished run.", REPORT_EXAMPLES)
+_register(gate.approve, "Continue a run that waits for approval.", gate.APPROVE_EXAMPLES)
+_register(status.stop, "Stop a run.", status.STOP_EXAMPLES)
+_register(brake, "Pause a rollout.", BRAKE_EXAMPLES)
+_register(release, "Resume a paused rollout.", RELEASE_EXAMPLES)
+_register(submit, "Start a run.", SUBMIT_EXAMPLES)
+_register(plan, "Preview which machines would be replaced.", PLAN_EXAMPLES)
+_register(rehearse, "Simulate a rollout.", REHEARSE_EXAMPLES, cls=WithFaults)
 
 gate_app = typer.Typer(
-    help="Override the admission gate (enforce mode).", epilog=f"{gate.OPEN_EXAMPLES}\n{CODES}", no_args_is_help=True
+    help="Override the admission gate (enforce mode).", epilog=_epilog(gate.OPEN_EXAMPLES), no_args_is_help=True
 )
-gate_app.command("open", epilog=f"{gate.OPEN_EXAMPLES}\n{CODES}")(gate.open_gate)
-gate_app.command("close", epilog=f"{gate.CLOSE_EXAMPLES}\n{CODES}")(gate.close_gate)
-gate_app.command("skip", epilog=f"{gate.SKIP_EXAMPLES}\n{CODES}")(gate.skip)
+gate_app.command("open", epilog=_epilog(gate.OPEN_EXAMPLES))(gate.open_gate)
+gate_app.command("close", epilog=_epilog(gate.CLOSE_EXAMPLES))(gate.close_gate)
+gate_app.command("skip", epilog=_epilog(gate.SKIP_EXAMPLES))(gate.skip)
 app.add_typer(gate_app, name="gate")
-
-
-app.command(short_help="Start a run.", epilog=f"{SUBMIT_EXAMPLES}\n\n{CODES}")(submit)
-app.command(short_help="Preview which machines would be replaced.", epilog=f"{PLAN_EXAMPLES}\n{CODES}")(plan)
-
-
-app.command(short_help="Simulate a rollout.", cls=WithFaults, epilog=f"{REHEARSE_EXAMPLES}\n\n{CODES}")(rehearse)

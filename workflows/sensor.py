@@ -103,23 +103,28 @@ def trigger(site: Site | str | os.PathLike[str]) -> list[Manifest]:
     jetstream = site.events.event_bus.jetstream
     watched = _events(site)
     sources = _sources(watched)
-    return [
-        *([event_bus(site, jetstream)] if jetstream else []),
-        *_sensors(site, watched, {event: name for name, own in sources.items() for event in own}),
-        *(_event_source(site, name, own) for name, own in sources.items()),
-    ]
+    source_of = {}
+    for name, resources in sources.items():
+        source_of.update(dict.fromkeys(resources, name))
+
+    manifests = [event_bus(site, jetstream)] if jetstream else []
+    manifests += _sensors(site, watched, source_of)
+    manifests += [_event_source(site, name, resources) for name, resources in sources.items()]
+    return manifests
 
 
 def names(site: Site) -> list[tuple[str, str]]:
     """Return the kind and name of each Sensor and EventSource."""
-    return [(each["kind"], each["metadata"]["name"]) for each in trigger(site) if each["kind"] != "EventBus"]
+    manifests = [manifest for manifest in trigger(site) if manifest["kind"] != "EventBus"]
+    return [(manifest["kind"], manifest["metadata"]["name"]) for manifest in manifests]
 
 
 def runs_namespace(sensor: Manifest) -> str:
     """Return the namespace in which an applied Sensor creates its runs, or "" if it does not name one."""
-    for each in items(sensor, "spec", "triggers"):
-        return text(each, "template", "k8s", "source", "resource", "metadata", "namespace")
-    return ""
+    triggers = items(sensor, "spec", "triggers")
+    if not triggers:
+        return ""
+    return text(triggers[0], "template", "k8s", "source", "resource", "metadata", "namespace")
 
 
 def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGeneration]]:
@@ -127,9 +132,12 @@ def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGenerat
 
     They are split over several EventSources if one would be too large.
     """
-    resources = ((event, _watched(*source)) for event, source in watched.items())
-    parts = packed(((each, [each[0], each[1].written()]) for each in resources), ENVIRONMENT)
-    return dict(numbered(NAME, map(dict, parts)))
+    resources = {event: _resource_watch(namespace, adapter) for event, (namespace, adapter) in watched.items()}
+    contents = {event: [event, resource.written()] for event, resource in resources.items()}
+    sources = {}
+    for name, part in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
+        sources[name] = {event: resources[event] for event in part}
+    return sources
 
 
 def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlaneGeneration]) -> Manifest:
@@ -151,19 +159,20 @@ def _sensors(site: Site, watched: _Events, source_of: dict[str, str]) -> Iterato
     The Sensors set only the Workflow's metadata and three arguments: `clusterName`, `clusterNamespace` and
     `tcpGeneration`.
     """
-    pairs = (
-        (_dependency(event, source_of[event], adapter, site.untriggered_in(namespace)), _trigger(site, event, adapter))
-        for event, (namespace, adapter) in watched.items()
-    )
-    parts = packed(((pair, [each.written() for each in pair]) for pair in pairs), ENVIRONMENT)
-    for name, part in numbered(NAME, parts):
+    dependencies = {}
+    triggers = {}
+    for event, (namespace, adapter) in watched.items():
+        dependencies[event] = _dependency(event, source_of[event], adapter, site.untriggered_in(namespace))
+        triggers[event] = _trigger(site, event, adapter)
+    contents = {event: [dependencies[event].written(), triggers[event].written()] for event in watched}
+    for name, part in numbered(NAME, packed(contents.items(), ENVIRONMENT)):
         yield events.Sensor(
             metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "1"}),
             spec=events.SensorSpec(
                 event_bus_name=site.events.event_bus.name,
                 template=events.Account(service_account_name=SENSOR),
-                dependencies=[dependency for dependency, _ in part],
-                triggers=[each for _, each in part],
+                dependencies=[dependencies[event] for event in part],
+                triggers=[triggers[event] for event in part],
             ),
         ).written()
 
@@ -189,15 +198,16 @@ def _events(site: Site) -> _Events:
 
     Each namespace has its own event, because watching all namespaces would need a ClusterRole.
     """
-    suffix = "" if len(site.namespaces) == 1 else "-{}"
-    return {
-        f"{adapter.event}-upsert{suffix.format(namespace)}": (namespace, adapter)
-        for namespace in site.namespaces
-        for adapter in site.adapters_in(namespace)
-    }
+    watched = {}
+    namespaces = site.namespaces
+    for namespace in namespaces:
+        suffix = "" if len(namespaces) == 1 else f"-{namespace}"
+        for adapter in site.adapters_in(namespace):
+            watched[f"{adapter.event}-upsert{suffix}"] = (namespace, adapter)
+    return watched
 
 
-def _watched(namespace: str, adapter: Adapter) -> events.ControlPlaneGeneration:
+def _resource_watch(namespace: str, adapter: Adapter) -> events.ControlPlaneGeneration:
     return events.ControlPlaneGeneration(
         namespace=namespace,
         group=adapter.kind.group,
@@ -237,28 +247,23 @@ def _fills(event: str, adapter: Adapter) -> list[events.Fill]:
     They refer to the Workflow's arguments by index, because Argo Events cannot select them by name.
     """
     cluster = _LABELLED if adapter.labelled else _OWNER
-    described = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
+    templates = run_metadata(cluster, namespace="{{ .Input.body.metadata.namespace }}", scope=Scope.ALL.value)
     origins = {argument: events.Origin(dependency_name=event, data_key=key) for argument, key in KEYS.items()}
     if not adapter.labelled:
         origins["clusterName"] = events.Origin(dependency_name=event, data_template=cluster)
-    return [
-        _written(event, WORKFLOW_NAME, "metadata", "name"),
-        *(
-            _written(event, template, "metadata", part, key)
-            for part, entries in (("labels", described["labels"]), ("annotations", described["annotations"]))
-            for key, template in entries.items()
-            if "{{" in template
-        ),
-        *(
-            events.Fill(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value")
-            for place, argument in enumerate(ARGUMENTS)
-        ),
-    ]
+
+    fills = [_template_fill(event, WORKFLOW_NAME, "metadata", "name")]
+    for section, entries in (("labels", templates["labels"]), ("annotations", templates["annotations"])):
+        for key, template in entries.items():
+            if "{{" in template:  # the Workflow has the constant ones already
+                fills.append(_template_fill(event, template, "metadata", section, key))
+    for place, argument in enumerate(ARGUMENTS):
+        fills.append(events.Fill(src=origins[argument], dest=f"spec.arguments.parameters.{place}.value"))
+    return fills
 
 
-def _written(event: str, template: str, *path: str) -> events.Fill:
-    """Return an Argo Events trigger parameter that evaluates a Go template and stores the result in the field at
-    `path`.
+def _template_fill(event: str, template: str, *path: str) -> events.Fill:
+    """Return a trigger parameter that stores the result of a Go template in the field at `path`.
 
     A dot within a key is escaped, because Argo Events would read it as a path separator.
     """

@@ -1,6 +1,5 @@
 """The `drill` command."""
 
-import shutil
 from contextlib import closing
 from dataclasses import asdict, replace
 from typing import Annotated
@@ -10,7 +9,8 @@ import typer
 from guards.exits import Exit
 from guards.parameters import ASKED
 from workflows.terminal import program
-from workflows.terminal.console import Output, OutputOption, emit, reported, say
+from workflows.terminal.console import Output, OutputOption, coloured, emit, reported, say
+from workflows.terminal.layout import readable_width
 from workflows.terminal.options import Which, parameter_flags, timeout_of
 
 EXAMPLES = """\b
@@ -20,11 +20,10 @@ examples:
 
 Exits with code 3 if an item fails (✖). One that was not tried (⚠) is not a pass, but does not change the exit code."""
 COLOURS = {"good": "green", "bad": "red", "unknown": "yellow", "": "cyan"}
-WIDEST = 120
 
 
 @reported
-@parameter_flags(without=tuple(knob.name for knob in ASKED if not knob.name.startswith("cluster")))
+@parameter_flags(without=tuple(spec.name for spec in ASKED if not spec.name.startswith("cluster")))
 def drill(
     which: Which,
     timeout: Annotated[str | None, typer.Option(metavar="DURATION", help="Maximum wait, such as 5m.")] = None,
@@ -41,18 +40,18 @@ def drill(
     from workflows.drills.workflow import perform
     from workflows.submission.backend import argo_server
 
-    limit, where = timeout_of(timeout) if timeout is not None else None, which.target()
-    if where.warning:
-        say(f"warning: {where.warning}")
+    limit = timeout_of(timeout) if timeout is not None else None
+    target = which.target()
+    if target.warning:
+        say(f"warning: {target.warning}")
     server = argo_server(which.kubeconfig, which.context)
     with closing(server) if server else which.connected() as backend:
-        name, rows = perform(backend, where, limit, say)
+        name, rows = perform(backend, target, limit, say)
         if isinstance(backend, Client):
-            rows = [*rows, *gate_rows(backend, where)]
-    width = min(shutil.get_terminal_size((WIDEST, 0)).columns, WIDEST)
-    typed = [replace(row, next=program.as_typed(row.next)) for row in rows]
+            rows = [*rows, *gate_rows(backend, target)]
+    shown_rows = [replace(row, next=program.as_typed(row.next)) for row in rows]
     failed = [row.item for row in rows if row.result == "bad"]
-    table = "\n".join(typer.style(line, fg=COLOURS[result]) for line, result in lines(typed, width))
+    table = coloured((line, COLOURS[result]) for line, result in lines(shown_rows, readable_width()))
     emit({"workflow": name, "rows": list(map(asdict, rows))}, output, table=table, name="\n".join(failed))
     say(tally(rows))
     if failed:

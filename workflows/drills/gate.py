@@ -11,13 +11,13 @@ from workflows.live.reader import reader
 from workflows.terminal.target import Target
 
 
-def gate_rows(client: Client, where: Target) -> Iterator[DrillRow]:
+def gate_rows(client: Client, target: Target) -> Iterator[DrillRow]:
     try:
-        situation = reader(client, where).poll()
+        situation = reader(client, target).poll()
     except KubeError as error:
         yield DrillRow("gate", "unknown", f"not checked: {error}", DOCTOR)
         return
-    if why := gate_of(situation.poll.snapshot).missing:
-        yield DrillRow("gate", "bad", f"the gate is not live: {why}", DOCTOR)
+    if reason := gate_of(situation.poll.snapshot).missing:
+        yield DrillRow("gate", "bad", f"the gate is not live: {reason}", DOCTOR)
     for gap in situation.faults:
         yield DrillRow("gate", "bad", f"{gap}; {gap.fix}", DOCTOR)

@@ -28,17 +28,13 @@ def perform(
     backend: Backend, target: Target, timeout: timedelta | None, tell: Callable[[str], object]
 ) -> tuple[str, list[DrillRow]]:
     """Run a drill, and return the name of its Workflow and its rows. Raises Problem and KubeError."""
-    body, parameters = runs.submission(target), target.parameters
-    described = drill_metadata(parameters.cluster_name, parameters.cluster_namespace)
-    body["metadata"] |= described | {"labels": described["labels"] | instance_labels(target.instance_id)}
-    body["metadata"]["generateName"] = body["metadata"]["generateName"].replace("capi-", "drill-", 1)
-    body["spec"]["workflowTemplateRef"] = {"name": DRILL_TEMPLATE}
-    name = text(runs.submit(backend, target, body, dry_run=False), "metadata", "name")
+    created = runs.submit(backend, target, _manifest(target), dry_run=False)
+    name = text(created, "metadata", "name")
     tell(f"workflow.argoproj.io/{name} created")
     began = backend.now()
 
     def is_late(node: Object) -> bool:
-        return _is_ours(node) and pending_for(node, backend.now()) > PATIENCE
+        return _is_step_pod(node) and pending_for(node, backend.now()) > PATIENCE
 
     while timeout is None or backend.now() - began < timeout:
         workflow = backend.get(WORKFLOW, target.namespace, name)
@@ -46,8 +42,19 @@ def perform(
         if rows := rows_of(workflow, backend.now(), began):
             return name, rows
         backend.wait(PAUSE)
-    look = f"argo get -n {target.namespace} {name}"
-    raise Problem(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {look}")
+    command = f"argo get -n {target.namespace} {name}"
+    raise Problem(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {command}")
+
+
+def _manifest(target: Target) -> Object:
+    """Return the Workflow of a drill, which has the arguments of a run."""
+    body = runs.submission(target)
+    metadata = body["metadata"]
+    metadata.update(drill_metadata(target.parameters.cluster_name, target.parameters.cluster_namespace))
+    metadata["labels"] = metadata["labels"] | instance_labels(target.instance_id)
+    metadata["generateName"] = metadata["generateName"].replace("capi-", "drill-", 1)
+    body["spec"]["workflowTemplateRef"] = {"name": DRILL_TEMPLATE}
+    return body
 
 
 def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
@@ -55,9 +62,12 @@ def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
 
     A failed verdict counts at once: the Workflow lasts until the timeout of a pod that cannot start.
     """
-    namespace, name = (text(workflow, "metadata", key) for key in ("namespace", "name"))
-    ours = sorted(filter(_is_ours, nodes_of(workflow)), key=lambda node: (position(node), text(node, "startedAt")))
-    last, phase = ours[-1] if ours else {}, text(workflow, "status", "phase")
+    namespace = text(workflow, "metadata", "namespace")
+    name = text(workflow, "metadata", "name")
+    phase = text(workflow, "status", "phase")
+    pods = [node for node in nodes_of(workflow) if _is_step_pod(node)]
+    pods.sort(key=lambda node: (position(node), text(node, "startedAt")))
+    last = pods[-1] if pods else {}
     rows = parse_rows(output(last, ROWS)) if text(last, "templateName") == VERDICT else []
     if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
         return rows
@@ -70,9 +80,9 @@ def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
         return [DrillRow("drill", "bad", f"no workflow controller has started {name}", "capi-rollout doctor")]
     if phase not in ("Succeeded", *FAILED):
         return []
-    why = text(last, "message") or text(workflow, "status", "message") or "no message"
-    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {why}", "capi-rollout doctor")]
+    reason = text(last, "message") or text(workflow, "status", "message") or "no message"
+    return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", "capi-rollout doctor")]
 
 
-def _is_ours(node: Object) -> bool:
+def _is_step_pod(node: Object) -> bool:
     return text(node, "type") == "Pod" and text(node, "templateName") in (DRILL, VERDICT)

@@ -24,37 +24,48 @@ class Controller:
 
 
 def controller_of(deployment: Object, adapter: Adapter) -> Controller:
-    is_known = text(deployment, "metadata", "namespace") and not option(deployment, "kubeconfig", image=adapter.image)
-    account = account_of(deployment) if is_known else ""
+    account = ""
+    # With --kubeconfig, a controller does not authenticate as its pod's ServiceAccount.
+    if text(deployment, "metadata", "namespace") and not option(deployment, "kubeconfig", image=adapter.image):
+        account = account_of(deployment)
     return Controller(describe(deployment), version_of(deployment, adapter.image), account)
 
 
 def container_of(deployment: Object, image: str) -> Object | None:
     """Return the container that runs this image, from any registry."""
-    containers = items(deployment, "spec", "template", "spec", "containers")
-    return next((each for each in containers if re.fullmatch(rf"(.*/)?{image}([:@].*)?", text(each, "image"))), None)
+    for container in items(deployment, "spec", "template", "spec", "containers"):
+        if re.fullmatch(rf"(.*/)?{image}([:@].*)?", text(container, "image")):
+            return container
+    return None
 
 
 def option(deployment: Object, name: str, *, switch: bool = False, image: str) -> str:
-    """Return the value of a controller's command-line flag `--NAME`, falling back to the environment variable
-    ARGO_NAME, then to "".
+    """Return the value of a controller's flag `--NAME`, or else of its variable ARGO_NAME, or else "".
 
-    If the flag is repeated, the last value wins.
+    If the flag is repeated, the last value wins. A `switch` is a flag that needs no value.
     """
     container = container_of(deployment, image) or {}
     words = [*texts(container, "command"), *texts(container, "args")]
     value = None
     for word, following in zip(words, [*words[1:], ""], strict=False):
         flag, equals, attached = word.partition("=")
-        if flag == f"--{name}" or (flag, name) == ("-n", "namespace"):
-            value = attached if equals else "true" if switch else following
+        if flag != f"--{name}" and (flag, name) != ("-n", "namespace"):
+            continue
+        if equals:
+            value = attached
+        elif switch:
+            value = "true"
+        else:
+            value = following
     if value is None:
         return variable(deployment, container, f"ARGO_{name.upper().replace('-', '_')}")
-    return re.sub(r"\$\((\w+)\)", lambda found: variable(deployment, container, found[1]) or found[0], value)
+    # The kubelet expands $(NAME), and leaves a reference to an unknown variable as it is.
+    return re.sub(r"\$\((\w+)\)", lambda match: variable(deployment, container, match[1]) or match[0], value)
 
 
 def variable(deployment: Object, container: Object, name: str) -> str:
-    entry = next((each for each in reversed(items(container, "env")) if text(each, "name") == name), {})
+    """Return the value of a container's environment variable, or "". Raises Malformed if another object has it."""
+    entry = next((entry for entry in reversed(items(container, "env")) if text(entry, "name") == name), {})
     if text(entry, "valueFrom", "fieldRef", "fieldPath") == "metadata.namespace":
         return text(deployment, "metadata", "namespace")
     if "valueFrom" in entry:
@@ -68,8 +79,13 @@ def dotted(version: tuple[int, ...]) -> str:
 
 def provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
     """Return the Deployments of the provider that reconcile this namespace."""
-    found = (each for each in deployments if container_of(each, adapter.image))
-    return [each for each in found if option(each, "namespace", image=adapter.image) in ("", namespace)]
+    responsible = []
+    for deployment in deployments:
+        if not container_of(deployment, adapter.image):
+            continue
+        if option(deployment, "namespace", image=adapter.image) in ("", namespace):
+            responsible.append(deployment)
+    return responsible
 
 
 def account_of(deployment: Object) -> str:

@@ -57,6 +57,8 @@ class Evidence:
 
 @dataclass(frozen=True, slots=True)
 class Gap:
+    """A pool that the gate does not hold, and why."""
+
     pool: Subject
     cause: str
     fix: str = ""
@@ -75,7 +77,8 @@ class Gap:
 
 def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
     """Return why the gate cannot hold the pool, or None if nothing shows that."""
-    key, policy = pool_key(pool.scope, pool.name), evidence.policy
+    key = pool_key(pool.scope, pool.name)
+    policy = evidence.policy
     if pool.scope is Scope.WORKERS and pool.kind != MACHINE_DEPLOYMENT.name:
         return Gap(pool, "only the workers of a MachineDeployment need permits")
     if key in (evidence.exempt or ()):
@@ -86,10 +89,10 @@ def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
         return Gap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN)
     if policy and key in policy.exempt:
         return Gap(pool, "the admission policy exempts it", "" if evidence.exempt is None else EXPORT_AGAIN)
-    return next(_of_control_plane(pool, evidence), None) if pool.scope is Scope.CONTROL_PLANE else None
+    return next(_control_plane_gaps(pool, evidence), None) if pool.scope is Scope.CONTROL_PLANE else None
 
 
-def _of_control_plane(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
+def _control_plane_gaps(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
     possible = pool.providers or (registry.OTHER,)
     for provider in evidence.configured:
         if provider in possible:
@@ -102,12 +105,12 @@ def _of_control_plane(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
     adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or possible))
-    gaps = [next(_of_provider(pool, adapter, evidence), None) for adapter in adapters]
+    gaps = [next(_provider_gaps(pool, adapter, evidence), None) for adapter in adapters]
     if all(gaps):  # otherwise it may be run by a provider that the gate holds
         yield from filter(None, gaps)
 
 
-def _of_provider(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterator[Gap]:
+def _provider_gaps(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterator[Gap]:
     hook = adapter.gate.hook if isinstance(adapter.gate, DeleteGate) else ""
     if adapter.gate is None:
         yield Gap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {_APPLY}")
@@ -115,16 +118,16 @@ def _of_provider(pool: Subject, adapter: Adapter, evidence: Evidence) -> Iterato
         fix = EXPORT_AGAIN if evidence.configured else f"set controlPlaneProvider: {adapter.provider} {_APPLY}"
         yield Gap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     elif isinstance(adapter.gate, DeleteGate):
-        yield from _at_delete(pool, hook, evidence)
+        yield from _delete_gate_gaps(pool, hook, evidence)
     else:
-        yield from _at_annotation(pool, adapter.gate, evidence)
+        yield from _annotation_gate_gaps(pool, adapter.gate, evidence)
 
 
-def _at_delete(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
+def _delete_gate_gaps(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
     """The policy matches a DELETE only by one ServiceAccount, and only of a Machine that has the provider's hook."""
-    if bare := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
+    if without_hook := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
         fix = "run a release of the provider that sets it (docs/providers.md)"
-        yield Gap(pool, f"the annotation {hook} is missing on {few(bare)}", fix)
+        yield Gap(pool, f"the annotation {hook} is missing on {few(without_hook)}", fix)
     if evidence.policy is None:
         return
     account = evidence.policy.account
@@ -137,7 +140,7 @@ def _at_delete(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
         yield Gap(pool, cause, f"set controlPlaneServiceAccount {_APPLY}")
 
 
-def _at_annotation(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
+def _annotation_gate_gaps(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
     """The policy matches `etcd-leaving`, which only some releases write before they act."""
     keys = frozenset[str]().union(*evidence.annotations.values())
     supported = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
@@ -145,7 +148,10 @@ def _at_annotation(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> I
         if isinstance(fork.gate, DeleteGate) and fork.gate.hook in keys:
             yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", supported)
     first, unknown_from = gate.releases
-    for version in (controller.version for controller in evidence.controllers if controller.version):
+    for controller in evidence.controllers:
+        version = controller.version
+        if version is None:
+            continue
         if version < first:
             command = f"clusterctl upgrade apply --control-plane talos:v{dotted(first)}"
             upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(first)}: {command}"

@@ -27,7 +27,7 @@ class Policy:
 
 
 def read_policy(policy: Object, cluster: str) -> Policy:
-    """Raises Malformed."""
+    """Return what a ValidatingAdmissionPolicy holds in this cluster. Raises Malformed."""
     selects_cluster = True
     for selector in items(policy, "spec", "matchConstraints", "objectSelector", "matchExpressions"):
         if text(selector, "key") == CLUSTER_LABEL:

@@ -189,7 +189,7 @@ def refused(situation: Situation) -> Iterator[Insight]:
 
 def _rules_with_other_notices(situation: Situation) -> set[str]:
     poll = situation.poll
-    rules = {violation.rule for violation in violations(poll)}
+    rules: set[str] = {violation.rule for violation in violations(poll)}
     if is_gated(poll.snapshot):
         rules.update(turn.hold.rule for turn in plan(poll) if turn.hold and turn.final)
     if situation.faults:

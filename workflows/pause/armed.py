@@ -17,26 +17,27 @@ from workflows.live.situation import Situation
 from workflows.pause.pause import pull
 
 
-def armed(cluster: ManagementCluster, tell: Callable[[str], object]) -> Callable[[Situation], None]:
+def armed(cluster: ManagementCluster, report: Callable[[str], object]) -> Callable[[Situation], None]:
     """Return a callback, to call after each poll, that pauses the pools whose unavailability budget is exceeded.
 
     It skips the first poll, whose violation may be transient.
     """
-    polled: bool = False
-    told: set[str] = set()
+    is_first_poll = True
+    printed: set[str] = set()
 
-    def poll(situation: Situation) -> None:
-        nonlocal polled, told
-        if polled:
-            lines: list[str] = []
-            lines += pull(cluster, situation.poll.snapshot, to_pause(situation.poll), lines.append)
-            for line in lines:
-                if line not in told:  # a failed write is retried at every poll
-                    tell(line)
-            told = set(lines)
-        polled = True
+    def after_poll(situation: Situation) -> None:
+        nonlocal is_first_poll, printed
+        if is_first_poll:
+            is_first_poll = False
+            return
+        progress: list[str] = []
+        failures = pull(cluster, situation.poll.snapshot, to_pause(situation.poll), progress.append)
+        for line in progress + failures:
+            if line not in printed:  # a failed write is retried at every poll
+                report(line)
+        printed = {*progress, *failures}
 
-    return poll
+    return after_poll
 
 
 def to_pause(poll: Poll) -> tuple[Pool, ...]:
@@ -50,11 +51,14 @@ def to_pause(poll: Poll) -> tuple[Pool, ...]:
         return ()
     if snapshot.cluster.deleting:
         return ()  # all machines are meant to go, and a pause would block the deletion
-    broken = {scope for counts in budgets(poll) if _is_seen(counts, poll) for scope in _scopes(counts, poll)}
-    return tuple(pool for pool in unbraked(snapshot) if pool.scope in broken and not is_held(snapshot, pool))
+    exceeded: set[Scope] = set()
+    for counts in budgets(poll):
+        if _is_certainly_exceeded(counts, poll):
+            exceeded.update(_scopes(counts, poll))
+    return tuple(pool for pool in unbraked(snapshot) if pool.scope in exceeded and not is_held(snapshot, pool))
 
 
-def _is_seen(counts: Counts, poll: Poll) -> bool:
+def _is_certainly_exceeded(counts: Counts, poll: Poll) -> bool:
     """Return whether more machines are down than the budget allows.
 
     False if any of them has a stale or missing Node status.

@@ -48,25 +48,30 @@ def brake(which: Which, yes: Yes = False) -> None:
     from workflows.live.insight import ours
     from workflows.pause import pause
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        poll = reader(client, where).poll().poll
-        snapshot, pools = poll.snapshot, unbraked(poll.snapshot)
-        for name in exempt_deployments(poll.parameters):
+        poll = reader(client, target).poll().poll
+        snapshot = poll.snapshot
+        pools = unbraked(snapshot)
+        exempt = exempt_deployments(poll.parameters)
+        for name in exempt:
             say(f"warning: MachineDeployment {name} is exempt, so it is not paused")
         if snapshot.unsupported_control_plane:
             say(f"warning: the control plane is not paused: {snapshot.unsupported_control_plane}")
         if not pools:
-            what = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
-            what = f"other {what}" if exempt_deployments(poll.parameters) else what
-            return typer.echo(f"{snapshot.cluster.name}: nothing to pause; every {what} is idle or already paused")
-        idle = [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
-        ask("\n".join([*(f"pause {pool}" for pool in pools), *idle, *goes_on(snapshot, pools)]), yes)
+            noun = "MachineDeployment" if snapshot.unsupported_control_plane else "pool"
+            every = "every other" if exempt else "every"
+            typer.echo(f"{snapshot.cluster.name}: nothing to pause; {every} {noun} is idle or already paused")
+            return
+        lines = [f"pause {pool}" for pool in pools]
+        lines += [f"skip {pool}: it is not rolling out" for pool in snapshot.pools if not is_rolling(snapshot, pool)]
+        lines += goes_on(snapshot, pools)
+        ask("\n".join(lines), yes)
         failures = pause.pull(client, snapshot, pools, typer.echo)
     if failures:
-        again = f"Machines may still be replaced. Next: {ours('brake', snapshot)}"
-        raise Problem(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, again]))
-    return typer.echo(f"Paused. No replacement is created until you run:\n  {as_typed(ours('release', snapshot))}")
+        advice = f"Machines may still be replaced. Next: {ours('brake', snapshot)}"
+        raise Problem(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
+    typer.echo(f"Paused. No replacement is created until you run:\n  {as_typed(ours('release', snapshot))}")
 
 
 @reported
@@ -139,9 +144,10 @@ def _left_paused(snapshot: "Snapshot", pool: "Pool", pauses: "list[Pause]") -> I
     This includes pauses that a user set with the commands suggested in a run's status message.
     """
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
-    for one in (one for one in pauses if not one.by):
-        yield f"{one} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
-        yield f"  {annotate} {one.kind.resource} {one.name} {PAUSED_ANNOTATION}-"
+    for pause in pauses:
+        if not pause.by:
+            yield f"{pause} stays paused: `brake` did not pause it. If you annotated it yourself, run:"
+            yield f"  {annotate} {pause.kind.resource} {pause.name} {PAUSED_ANNOTATION}-"
     if pool.is_paused and pool.reference not in map(str, pauses):
         yield f"{pool} stays paused: it has spec.paused. Remove the field in git."
 
@@ -151,11 +157,13 @@ def goes_on(snapshot: "Snapshot", pools: "tuple[Pool, ...]") -> Iterator[str]:
     from guards.kube.capi.control_planes import registry
     from guards.kube.capi.control_planes.adapter import DeleteGate
 
-    for pool, machine in ((each, one) for each in pools for one in snapshot.machines_in(each)):
+    for pool in pools:
         adapter = registry.of_provider(pool.provider)
-        if machine.deleting_since is not None and adapter and isinstance(adapter.gate, DeleteGate):
-            yield f"{machine.name} is still drained; unless it has left etcd already, its deletion waits until release"
-        elif machine.deleting_since is not None:
-            yield f"pausing does not stop the deletion of {machine.name}"
-        elif machine.updating:
-            yield f"the in-place update of {machine.name} is paused too; a running installation or reboot continues"
+        for machine in snapshot.machines_in(pool):
+            name = machine.name
+            if machine.deleting_since is not None and adapter and isinstance(adapter.gate, DeleteGate):
+                yield f"{name} is still drained; unless it has left etcd already, its deletion waits until release"
+            elif machine.deleting_since is not None:
+                yield f"pausing does not stop the deletion of {name}"
+            elif machine.updating:
+                yield f"the in-place update of {name} is paused too; a running installation or reboot continues"

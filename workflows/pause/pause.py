@@ -38,7 +38,8 @@ BRAKED_ANNOTATION = f"{MARK}braked"
 
 Those releases set Cluster API's paused annotation to just "true".
 """
-CONFIRM_TRIES, CONFIRM_EVERY = 20, 0.5
+CONFIRM_TRIES = 20
+CONFIRM_EVERY = 0.5
 """Number of checks, and seconds between them, while waiting for the MachineDeployment controller to confirm a pause."""
 
 
@@ -63,7 +64,7 @@ def pull(
     cluster: ManagementCluster,
     snapshot: Snapshot,
     pools: Sequence[Pool],
-    tell: Callable[[str], object],
+    report: Callable[[str], object],
     sleep: Callable[[float], object] = time.sleep,  # noqa: TID251 - Clock.wait would consume watch events
 ) -> list[str]:
     """Pause the given pools, then their MachineSets, then any Machines that are being updated in place.
@@ -76,13 +77,13 @@ def pull(
     def pause(kind: Kind, name: str) -> None:
         subject = f"{kind.name} {name}"
         try:
-            done = edit(cluster, kind, snapshot.cluster.namespace, name, partial(_paused, value=value))
+            done = edit(cluster, kind, snapshot.cluster.namespace, name, partial(_add_pause, value=value))
         except NotFound:
             return  # it was deleted meanwhile
         except KubeError as error:
             failures[subject] = f"{subject} is not paused: {error}"
             return
-        tell(f"{subject} {'paused' if done else 'was already paused'}")
+        report(f"{subject} {'paused' if done else 'was already paused'}")
 
     for pool in pools:
         pause(pool_kind(pool.kind, pool.provider), pool.name)
@@ -95,23 +96,27 @@ def pull(
         except (KubeError, _Unconfirmed) as error:
             failures[pool.uid] = f"{pool} may have a MachineSet that is not paused: {error}"
     try:
-        for name in _updating(cluster, snapshot, pools):
+        for name in _machines_in_update(cluster, snapshot, pools):
             pause(MACHINE, name)
     except KubeError as error:
         failures[MACHINE.name] = f"an in-place update may still be running: {error}"
     return list(failures.values())
 
 
-def _updating(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:
+def _machines_in_update(cluster: ManagementCluster, snapshot: Snapshot, pools: Sequence[Pool]) -> list[str]:
     """Return the pools' Machines that are being updated in place. Pausing a pool does not stop these updates.
 
     The Machines are listed again, because an update may have started since the last poll.
     """
-    if not (members := {machine.name for pool in pools for machine in snapshot.machines_in(pool)}):
+    members: set[str] = set()
+    for pool in pools:
+        members.update(machine.name for machine in snapshot.machines_in(pool))
+    if not members:
         return []
-    found = cluster.list(MACHINE, snapshot.cluster.namespace, f"{CLUSTER_LABEL}={snapshot.cluster.name}", lambda m: m)
-    where = NEW[cluster.served_version(MACHINE)]
-    return sorted(members & {required(each, "metadata", "name") for each in found if read_update(each, where).state})
+    machines = cluster.list(MACHINE, snapshot.cluster.namespace, f"{CLUSTER_LABEL}={snapshot.cluster.name}", dict)
+    path = NEW[cluster.served_version(MACHINE)]
+    updating = {required(machine, "metadata", "name") for machine in machines if read_update(machine, path).state}
+    return sorted(members & updating)
 
 
 class _Unconfirmed(Exception):
@@ -121,15 +126,15 @@ class _Unconfirmed(Exception):
 def _sets_until_settled(
     cluster: ManagementCluster, snapshot: Snapshot, pool: Pool, sleep: Callable[[float], object], *, wait: bool
 ) -> Iterator[str]:
-    """Yield the name of each of the MachineDeployment's MachineSets once, relisting until its controller confirms the
-    pause.
+    """Yield the name of each of the pool's MachineSets once, until its controller confirms the pause.
 
     A reconcile that began earlier may create another MachineSet until the Paused condition turns True.
     """
-    kind, seen = pool_kind(pool.kind, pool.provider), set[str]()
+    kind = pool_kind(pool.kind, pool.provider)
+    seen: set[str] = set()
     for _ in range(CONFIRM_TRIES):
         deployment = cluster.get(kind, snapshot.cluster.namespace, pool.name)
-        names = {required(each, "metadata", "name") for each in _sets(cluster, snapshot, pool)}
+        names = {required(machine_set, "metadata", "name") for machine_set in _machine_sets(cluster, snapshot, pool)}
         yield from sorted(names - seen)
         seen |= names
         if not wait or condition(deployment, NEW[cluster.served_version(kind)], "Paused").status is not Ready.FALSE:
@@ -138,39 +143,43 @@ def _sets_until_settled(
     raise _Unconfirmed("its controller has not confirmed the pause")
 
 
-def _sets(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Object]:
+def _machine_sets(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Object]:
     labels = f"{CLUSTER_LABEL}={snapshot.cluster.name}"
-    found = cluster.list(MACHINE_SET, snapshot.cluster.namespace, labels, lambda item: item)
-    return [each for each in found if owner(each).uid == pool.uid]
+    machine_sets = cluster.list(MACHINE_SET, snapshot.cluster.namespace, labels, dict)
+    return [machine_set for machine_set in machine_sets if owner(machine_set).uid == pool.uid]
 
 
 def pauses(cluster: ManagementCluster, snapshot: Snapshot, pool: Pool) -> list[Pause]:
-    """Return the paused annotations on a pool and on its MachineSets and Machines, in the order in which to remove
-    them.
+    """Return the paused annotations on a pool, its MachineSets and its Machines, in the order of their removal.
 
     The pool comes last, so that it stays paused if an earlier removal fails.
     """
-    kind = pool_kind(pool.kind, pool.provider)
-    found = [(MACHINE_SET, each) for each in (_sets(cluster, snapshot, pool) if pool.scope is Scope.WORKERS else ())]
-    for machine in (each for each in snapshot.machines_in(pool) if each.paused):
-        with suppress(NotFound):
-            found.append((MACHINE, cluster.get(MACHINE, snapshot.cluster.namespace, machine.name)))
-    found.append((kind, cluster.get(kind, snapshot.cluster.namespace, pool.name)))
-    return [
-        Pause(kind, required(item, "metadata", "name"), braked_by(item))
-        for kind, item in found
-        if annotation(item, PAUSED_ANNOTATION) is not None
-    ]
+    namespace = snapshot.cluster.namespace
+    objects = []
+    if pool.scope is Scope.WORKERS:
+        objects += [(MACHINE_SET, machine_set) for machine_set in _machine_sets(cluster, snapshot, pool)]
+    for machine in snapshot.machines_in(pool):
+        if machine.paused:
+            with suppress(NotFound):
+                objects.append((MACHINE, cluster.get(MACHINE, namespace, machine.name)))
+    kind_of_pool = pool_kind(pool.kind, pool.provider)
+    objects.append((kind_of_pool, cluster.get(kind_of_pool, namespace, pool.name)))
+
+    annotations = []
+    for kind, item in objects:
+        if annotation(item, PAUSED_ANNOTATION) is not None:
+            annotations.append(Pause(kind, required(item, "metadata", "name"), braked_by(item)))
+    return annotations
 
 
 def lift(cluster: ManagementCluster, namespace: str, pause: Pause) -> bool:
     """Remove this pause if `brake` set it. Return False if it has been removed or replaced since it was read."""
 
-    def lifted(item: Object) -> Object | None:
-        return _annotated(item, None) if pause.by and braked_by(item) == pause.by else None
+    def remove_pause(item: Object) -> Object | None:
+        return _with_pause(item, None) if pause.by and braked_by(item) == pause.by else None
 
     with suppress(NotFound):
-        return edit(cluster, pause.kind, namespace, pause.name, lifted)
+        return edit(cluster, pause.kind, namespace, pause.name, remove_pause)
     return False
 
 
@@ -185,11 +194,13 @@ def braked_by(item: Object) -> str:
     if value.startswith(OURS):
         return value.removeprefix(OURS)
     # Earlier releases never paused a MachineSet, but Cluster API copies their annotation to it.
-    earlier = value == "true" and text(item, "kind") != MACHINE_SET.name
-    return annotation(item, BRAKED_ANNOTATION) or "" if earlier else ""
+    if value == "true" and text(item, "kind") != MACHINE_SET.name:
+        return annotation(item, BRAKED_ANNOTATION) or ""
+    return ""
 
 
 def _managers(item: Object) -> set[str]:
+    """Return the field managers that own the object's paused annotation."""
     return {
         text(entry, "manager")
         for entry in items(item, "metadata", "managedFields")
@@ -197,10 +208,12 @@ def _managers(item: Object) -> set[str]:
     }
 
 
-def _paused(item: Object, value: str) -> Object | None:
-    return _annotated(item, value) if annotation(item, PAUSED_ANNOTATION) is None else None
+def _add_pause(item: Object, value: str) -> Object | None:
+    return _with_pause(item, value) if annotation(item, PAUSED_ANNOTATION) is None else None
 
 
-def _annotated(item: Object, value: str | None) -> Object:
+def _with_pause(item: Object, value: str | None) -> Object:
+    """Return the object with this value of the paused annotation. None removes it."""
     changed = mapping(item, "metadata", "annotations") | {PAUSED_ANNOTATION: value, BRAKED_ANNOTATION: None}
-    return item | {"metadata": item["metadata"] | {"annotations": {k: v for k, v in changed.items() if v is not None}}}
+    annotations = {key: content for key, content in changed.items() if content is not None}
+    return item | {"metadata": item["metadata"] | {"annotations": annotations}}

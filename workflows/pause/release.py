@@ -16,25 +16,25 @@ def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
     """Return the pools given as `name` or `kind/name`; all pools if none is given."""
     chosen: set[Pool] = set()
     for name in names:
-        found = [pool for pool in snapshot.pools if name.lower() in (pool.name, _qualified(pool))]
-        if len(found) != 1:
-            known = ", ".join(map(_qualified, found or snapshot.pools))
-            problem = "several pools" if found else "no pool"
+        matches = [pool for pool in snapshot.pools if name.lower() in (pool.name, _qualified_name(pool))]
+        if len(matches) != 1:
+            known = ", ".join(map(_qualified_name, matches or snapshot.pools))
+            problem = "several pools" if matches else "no pool"
             raise Problem(
                 Exit.USAGE,
                 f"Cluster {snapshot.cluster.name} has {problem} {name!r}. Next: use --pool with one of {known}",
             )
-        chosen.update(found)
+        chosen.update(matches)
     return tuple(pool for pool in snapshot.pools if pool in chosen or not names)
 
 
 def command(snapshot: Snapshot, pool: Pool) -> str:
     """Return the `capi-rollout release` command that unpauses only this pool."""
-    unique = sum(each.name == pool.name for each in snapshot.pools) == 1
-    return f"{ours('release', snapshot)} --pool {pool.name if unique else _qualified(pool)}"
+    unique = sum(other.name == pool.name for other in snapshot.pools) == 1
+    return f"{ours('release', snapshot)} --pool {pool.name if unique else _qualified_name(pool)}"
 
 
-def _qualified(pool: Pool) -> str:
+def _qualified_name(pool: Pool) -> str:
     return f"{pool.kind.lower()}/{pool.name}"
 
 
@@ -43,21 +43,22 @@ def in_parallel(poll: Poll, released: Collection[Pool]) -> tuple[Pool, ...]:
 
     The result is empty unless together they would exceed `maxConcurrentUnavailable`.
     """
-    snapshot, active = poll.snapshot, {*released, *moving(poll.snapshot)}
-    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
-    rolling = tuple(
-        pool
-        for pool in snapshot.pools
-        if pool in active and is_rolling(snapshot, pool) and not is_held(snapshot, pool)
-        if shared or pool.scope is Scope.WORKERS
-    )
+    snapshot = poll.snapshot
+    active = {*released, *moving(snapshot)}
+    rolling = []
+    for pool in snapshot.pools:
+        shares_the_budget = pool.scope is Scope.WORKERS or poll.parameters.budget_scope is BudgetScope.CLUSTER
+        if shares_the_budget and pool in active and is_rolling(snapshot, pool) and not is_held(snapshot, pool):
+            rolling.append(pool)
     too_many = len(rolling) > poll.parameters.max_concurrent_unavailable
-    return rolling if too_many and any(pool in released for pool in rolling) else ()
+    if too_many and any(pool in released for pool in rolling):
+        return tuple(rolling)
+    return ()
 
 
 def warnings(poll: Poll, released: Sequence[Pool]) -> Iterator[str]:
     snapshot = poll.snapshot
-    down = [m.name for m in snapshot.machines if m.deleting_since is None and not is_ready(m)]
+    down = [machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)]
     if down and (not is_gated(snapshot) or active_overrides(snapshot)):
         yield f"Cluster API may remove another machine while these are not Ready: {', '.join(down)}"
     if together := in_parallel(poll, released):

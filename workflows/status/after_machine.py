@@ -35,8 +35,7 @@ def needs_a_run(situation: Situation) -> bool:
 def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list[str]:
     """Ask the active run, or else start one, and return the lines to print. Raises Problem before any change."""
     run = _begun_run(situation)
-    is_proven = (run.stops_after_machine or is_of_run(situation.record, run.uid)) if run else knows_stops(situation)
-    if not is_proven:
+    if not _can_stop_after_machine(situation, run):
         raise _refusal(
             situation, "the last run has recorded no request, so its image may be too old, and take every machine"
         )
@@ -48,8 +47,10 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
     if situation.live and situation.live is not run:
         lines.append(f"{situation.live.name} {stop(cluster, situation.namespace, situation.live)}")
     if run:
-        edit(cluster, WORKFLOW, situation.namespace, run.name, _asked_to_stop)
-    name = run.name if run else _start_a_run(cluster, situation)
+        edit(cluster, WORKFLOW, situation.namespace, run.name, _with_stop_request)
+        name = run.name
+    else:
+        name = _start_a_run(cluster, situation)
     lines += [
         f"{name} finishes the current machine, and takes no other. To follow it:",
         f"  {about_runs('watch', situation)}",
@@ -66,14 +67,23 @@ def _begun_run(situation: Situation) -> Run | None:
     return None
 
 
-def _refusal(situation: Situation, why: str) -> Problem:
+def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
+    """Return whether the image of this run, or else of a new one, is known to obey the request."""
+    if run is None:
+        return knows_stops(situation)
+    return run.stops_after_machine or is_of_run(situation.record, run.uid)
+
+
+def _refusal(situation: Situation, reason: str) -> Problem:
     cluster = situation.poll.snapshot.cluster.name
     command = about_runs("stop" if situation.live and not situation.live.shutdown else "explain", situation)
-    return Problem(Exit.REFUSED, f"{cluster} cannot stop after a machine: {why}. Nothing was changed. Next: {command}")
+    return Problem(
+        Exit.REFUSED, f"{cluster} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
+    )
 
 
-def _asked_to_stop(workflow: Object) -> Object:
-    """Also lift Argo's Suspend, under which no hook starts. That grants no approval."""
+def _with_stop_request(workflow: Object) -> Object:
+    """Annotate the Workflow, and lift Argo's Suspend, under which no hook starts. That grants no approval."""
     metadata = workflow["metadata"]
     annotations = mapping(workflow, "metadata", "annotations") | {STOP_AFTER_MACHINE: metadata["name"]}
     spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
@@ -81,8 +91,9 @@ def _asked_to_stop(workflow: Object) -> Object:
 
 
 def _start_a_run(cluster: ManagementCluster, situation: Situation) -> str:
-    """The name is not left to the API server, because the annotation must hold it from the start."""
+    """Start a run that only finishes the current machine, and return its name."""
     snapshot, request = situation.poll.snapshot, situation.record.request
+    # The name is not left to the API server, because the annotation must hold it from the start.
     name = finishing_prefix(situation) + fingerprint(snapshot.cluster.uid, str(snapshot.server_time))
     arguments = {
         **(request.submission.arguments if request else {}),
@@ -93,5 +104,5 @@ def _start_a_run(cluster: ManagementCluster, situation: Situation) -> str:
     template = cluster.get(WORKFLOW_TEMPLATE_KIND, situation.namespace, WORKFLOW_TEMPLATE)
     workflow = run_workflow({"name": name}, situation.namespace, arguments, label(template, INSTANCE_LABEL))
     workflow["metadata"]["annotations"][SUBMITTED_BY] = whoami()
-    cluster.create(WORKFLOW, situation.namespace, _asked_to_stop(workflow))
+    cluster.create(WORKFLOW, situation.namespace, _with_stop_request(workflow))
     return name

@@ -12,7 +12,7 @@ from guards.shared.naming import CLUSTER_LABEL, MARK
 
 T = TypeVar("T")
 
-_NAMES_A_CLUSTER = (CLUSTER_LABEL, f"{MARK}cluster")
+_CLUSTER_LABELS = (CLUSTER_LABEL, f"{MARK}cluster")
 
 
 class Batch:
@@ -24,8 +24,8 @@ class Batch:
     def __init__(self, cluster: ManagementCluster, clusters: Collection[tuple[str, str]]) -> None:
         self._cluster = cluster
         self._names = ",".join(sorted({name for _, name in clusters}))
-        self._shared = len(clusters) > 1
-        self._spread = len({namespace for namespace, _ in clusters}) > 1
+        self._has_several_clusters = len(clusters) > 1
+        self._has_several_namespaces = len({namespace for namespace, _ in clusters}) > 1
         self.allowed = cache(cluster.allowed)
         self.discovered = cache(cluster.discovered)
         self._everywhere = cache(lambda kind, labels: cluster.list(kind, "", labels, dict))
@@ -36,7 +36,8 @@ class Batch:
         return getattr(self._cluster, name)
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        if (key := (kind, namespace, name)) not in self._objects:
+        key = (kind, namespace, name)
+        if key not in self._objects:
             self._objects[key] = self._cluster.get(*key)
         return self._objects[key]
 
@@ -52,24 +53,42 @@ class Batch:
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
         if not namespace:  # the same answer for every cluster
             return [read(item) for item in self._everywhere(kind, labels)]
-        wanted = dict(term.partition("=")[::2] for term in labels.split(",") if term)
-        key = next((key for key in _NAMES_A_CLUSTER if key in wanted), "")
-        found = self._of_all(kind, namespace, key) if self._shared and (key or not wanted) else None
-        if found is None:
+        selector = _parse_selector(labels)
+        cluster_label = next((key for key in _CLUSTER_LABELS if key in selector), "")
+        objects = None
+        if self._has_several_clusters and (cluster_label or not selector):
+            objects = self._list_for_all(kind, namespace, cluster_label)
+        if objects is None:
             return self._cluster.list(kind, namespace, labels, read)
-        here = (each for each in found if each["metadata"].get("namespace") == namespace)
-        return [read(each) for each in here if wanted.items() <= (each["metadata"].get("labels") or {}).items()]
+        return [read(item) for item in objects if _is_selected(item, namespace, selector)]
 
-    def _of_all(self, kind: Kind, namespace: str, key: str) -> builtins.list[Object] | None:
+    def _list_for_all(self, kind: Kind, namespace: str, cluster_label: str) -> builtins.list[Object] | None:
         """Return the objects of this kind for all clusters, from one cached list request.
 
         Return None if that request fails, for example without cluster-wide permission. The caller then sends a separate
         request for each cluster.
         """
-        request = kind, "" if self._spread and kind != WORKFLOW else namespace, key and f"{key} in ({self._names})"
+        if self._has_several_namespaces and kind != WORKFLOW:  # the runs of all clusters are in one namespace
+            namespace = ""
+        labels = f"{cluster_label} in ({self._names})" if cluster_label else ""
+        request = (kind, namespace, labels)
         if request not in self._lists:
             try:
                 self._lists[request] = self._cluster.list(*request, dict)
             except KubeError:
                 self._lists[request] = None
         return self._lists[request]
+
+
+def _parse_selector(labels: str) -> dict[str, str]:
+    """Parse a label selector of the form `a=b,c=d`."""
+    selector = {}
+    for term in filter(None, labels.split(",")):
+        key, _, value = term.partition("=")
+        selector[key] = value
+    return selector
+
+
+def _is_selected(item: Object, namespace: str, selector: dict[str, str]) -> bool:
+    labels = item["metadata"].get("labels") or {}
+    return item["metadata"].get("namespace") == namespace and selector.items() <= labels.items()

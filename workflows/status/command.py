@@ -71,13 +71,13 @@ def status(
 
     if every:
         return _status_of_all(which, Output.TABLE if output is Form.WIDE else Output(output))
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        situation = reader(client, where).poll()
-        found = document(situation, unaccounted_volumes(client, situation))
+        situation = reader(client, target).poll()
+        current = document(situation, unaccounted_volumes(client, situation))
     if output in (Form.TABLE, Form.WIDE):
-        return show(found, console(), wide=output is Form.WIDE)
-    return emit(found.model_dump(mode="json", by_alias=True), Output(output), table="", name=found.cluster)
+        return show(current, console(), wide=output is Form.WIDE)
+    return emit(current.model_dump(mode="json", by_alias=True), Output(output), table="", name=current.cluster)
 
 
 def _status_of_all(which: Which, output: Output) -> None:
@@ -88,8 +88,8 @@ def _status_of_all(which: Which, output: Output) -> None:
         client.served_version(CLUSTER)
         rows = list(survey(client, client, targets))
     names = "\n".join(f"{row.namespace}/{row.cluster}" for row in rows)
-    found = {"clusters": [row.model_dump(mode="json", by_alias=True) for row in rows]}
-    emit(found, output, table="\n".join(lines(rows, columns())), name=names)
+    document = {"clusters": [row.model_dump(mode="json", by_alias=True) for row in rows]}
+    emit(document, output, table="\n".join(lines(rows, columns())), name=names)
     if failed := [row for row in rows if row.exit]:
         first = f"capi-rollout status --cluster {failed[0].namespace}/{failed[0].cluster}"
         raise Problem(Exit(failed[0].exit), f"{len(failed)} of {len(rows)} clusters are unreadable. Next: {first}")
@@ -118,10 +118,10 @@ def watch(
     """Follow the active run until it finishes, and exit with its code. If there is none, wait for the next."""
     from workflows.pause.armed import armed
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client, left_alone():
-        act = armed(client, _braked) if arm_brake else None
-        end, lines = followed(client, reader(client, where), console(), act=act, form=output)
+        act = armed(client, _report_pause) if arm_brake else None
+        end, lines = followed(client, reader(client, target), console(), act=act, form=output)
     say_ending(end, lines)
 
 
@@ -139,19 +139,21 @@ def explain(
     from workflows.live.storage import missing_copies
     from workflows.status.explain import advice, rendered
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        situation = reader(client, where).poll()
+        situation = reader(client, target).poll()
         log = hook_log(client, situation.namespace, situation.run) if last_failure(situation) else None
         holders = (*holder_without_a_run(client, situation), *holding_volumes(client, situation))
-        advised = advice(situation, tuple(missing_copies(client, situation)), holders, log)
+        diagnosis = advice(situation, tuple(missing_copies(client, situation)), holders, log)
     if output is Stream.JSON:
-        emit(advised.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
+        emit(diagnosis.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
         return
-    found = rendered(advised)
-    for line in found.text.splitlines():
-        whole = not line or line.strip() in found.commands  # a wrapped command could not be copied
-        typer.echo(as_typed(line) if whole else "\n".join(wrapped(as_typed(line), columns(), " " * 4)))
+    explanation = rendered(diagnosis)
+    for line in explanation.text.splitlines():
+        if not line or line.strip() in explanation.commands:  # a wrapped command could not be copied
+            typer.echo(as_typed(line))
+        else:
+            typer.echo("\n".join(wrapped(as_typed(line), columns(), " " * 4)))
 
 
 @reported
@@ -163,19 +165,19 @@ def runs(
     """List a cluster's runs, newest first, with their initiator, duration and result."""
     from workflows.status.runs import remembered, rows, runs_of
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        found = runs_of(client, where.namespace, where.parameters)
+        statuses = runs_of(client, target.namespace, target.parameters)
         now = client.now() + client.server_ahead()
-        last = ""
-        if not found:
-            source = reader(client, where)
+        last_outcome = ""
+        if not statuses:
+            source = reader(client, target)
             lease_state, watcher = source.lease()
-            last = remembered(lease_state, record=source.ended_record(lease_state, watcher))
-    nothing = ["no runs found; Argo deletes them after a week", *wrapped(last, columns())]
-    table = "\n".join(rows(found, now, columns()) if found else nothing)
-    documents = [run.model_dump(mode="json", by_alias=True) for run in found]
-    emit(documents, output, table=table, name="\n".join(run.name for run in found))
+            last_outcome = remembered(lease_state, record=source.ended_record(lease_state, watcher))
+    nothing = ["no runs found; Argo deletes them after a week", *wrapped(last_outcome, columns())]
+    table = "\n".join(rows(statuses, now, columns()) if statuses else nothing)
+    documents = [run.model_dump(mode="json", by_alias=True) for run in statuses]
+    emit(documents, output, table=table, name="\n".join(run.name for run in statuses))
 
 
 @reported
@@ -195,9 +197,9 @@ def stop(
     from workflows.status.after_machine import needs_a_run, stop_after_machine
     from workflows.status.stop import no_active_run, stop_now
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        situation = reader(client, where).poll()
+        situation = reader(client, target).poll()
         finishes = after_machine and needs_a_run(situation)
         lines = stop_after_machine(client, situation) if finishes else stop_now(client, situation)
     for line in lines:
@@ -206,5 +208,5 @@ def stop(
         raise no_active_run(situation)
 
 
-def _braked(what: str) -> None:
-    say(f"brake: {what}")
+def _report_pause(message: str) -> None:
+    say(f"brake: {message}")

@@ -20,21 +20,31 @@ def ending(result: Result, log: HookLog | None, explain: str) -> list[str]:
     The remedies that can lose something are left to the command `explain`, which checks whether they still apply.
     The exception is one that finishes a revert.
     """
-    causes = []
-    for finding in result.findings:
-        first, *more = clauses(finding.text) or [""]
-        causes += [sentences.cited(replace(finding, text=first)), *more]
-    headline, *details = (printable(each, CLAUSE) for each in dict.fromkeys(causes))
+    headline, *details = _cause_lines(result)
     remedies = remedies_in(result.findings)
-    safe = [each for each in remedies if each.loss is Risk.NOTHING]
-    advice = list(remedy_lines([pausing(result.commands), *safe] if result.commands else safe))
-    leading = [] if result.commands else [remedy for remedy in remedies if remedy.finishes_a_revert]
-    if len(leading) + len(safe) < len(remedies) and not any(each.purpose is Purpose.EXPLAIN for each in safe):
+    safe = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
+    if result.commands:  # nothing may come before the brake
+        leading = []
+        advice = list(remedy_lines([pausing(result.commands), *safe]))
+    else:
+        leading = [remedy for remedy in remedies if remedy.finishes_a_revert]
+        advice = list(remedy_lines(safe))
+    omits_a_remedy = len(leading) + len(safe) < len(remedies)
+    if omits_a_remedy and not any(remedy.purpose is Purpose.EXPLAIN for remedy in safe):
         advice.append(f"  - For remedies that skip a safeguard or can lose data: {explain}")
     return [
         ": ".join(filter(None, (f"exit {int(result.exit)}", result.label, headline))),
         *log_lines(log),
         *revert_lines(leading),
         *section(OTHERWISE if leading else "What to do:", advice),
-        *section("Details:", (f"  - {each}" for each in details)),
+        *section("Details:", (f"  - {detail}" for detail in details)),
     ]
+
+
+def _cause_lines(result: Result) -> list[str]:
+    """Return each distinct clause of the findings. The first of a finding cites its rule."""
+    lines = []
+    for finding in result.findings:
+        first, *rest = clauses(finding.text) or [""]
+        lines += [sentences.cited(replace(finding, text=first)), *rest]
+    return [printable(line, CLAUSE) for line in dict.fromkeys(lines)]

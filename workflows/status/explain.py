@@ -107,25 +107,28 @@ def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Re
 
 
 def _without_headline(details: Iterable[str], headline: str) -> list[str]:
-    return [line for line in details if _bare(line) != _bare(headline)]
+    return [line for line in details if _normalize(line) != _normalize(headline)]
 
 
 def explanation(situation: Situation) -> Explanation:
     return rendered(advice(situation))
 
 
-def rendered(found: Advice) -> Explanation:
-    lines = [found.headline, *log_lines(found.hook_log)]
-    leading = list(takewhile(lambda remedy: remedy.finishes_a_revert, found.remedies))
-    others = found.remedies[len(leading) :]
+def rendered(document: Advice) -> Explanation:
+    lines = [document.headline, *log_lines(document.hook_log)]
+    leading = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
+    others = document.remedies[len(leading) :]
     lines += revert_lines(leading)
     titles = _SECTIONS | {Risk.NOTHING: OTHERWISE} if leading else _SECTIONS
     for loss, title in titles.items():
         lines += section(title, remedy_lines([remedy for remedy in others if remedy.loss is loss]))
         if loss is Risk.NOTHING:
-            lines += section("What not to do:", (f"  - {each}" for each in found.avoid))
-    lines += section("Details:", (f"  - {printable(each.rstrip('.'), LINE)}" for each in found.details))
-    return Explanation("\n".join(lines), tuple(command for each in found.remedies for command in each.commands))
+            lines += section("What not to do:", (f"  - {line}" for line in document.avoid))
+    lines += section("Details:", (f"  - {printable(line.rstrip('.'), LINE)}" for line in document.details))
+    commands: list[str] = []
+    for remedy in document.remedies:
+        commands += remedy.commands
+    return Explanation("\n".join(lines), tuple(commands))
 
 
 def revert_lines(retries: Iterable[Remedy]) -> list[str]:
@@ -139,7 +142,10 @@ def revert_lines(retries: Iterable[Remedy]) -> list[str]:
 def _headline(worst: Insight) -> str:
     """Return as much of the first clause of the notice's headline as fits."""
     text = printable(clauses(worst.headline or worst.what)[0], 1_000)
-    while len(text) > HEADLINE and (end := max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))) > 0:
+    while len(text) > HEADLINE:
+        end = max(text.rfind(": "), text.rfind(" ("), text.rfind(", "))
+        if end <= 0:
+            break
         text = text[:end]
         if text.count("(") > text.count(")"):
             text = text[: text.rindex("(")].rstrip()
@@ -148,28 +154,42 @@ def _headline(worst: Insight) -> str:
 
 def _distinct(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     """Return the remedies by loss, without those that repeat an earlier one in other words or with other flags."""
-    found: dict[object, Remedy] = {}
-    for each in by_loss(remedies):
-        has_a_run = any(one.only_starts_a_run and not one.finishes_a_revert for one in found.values())
-        if each.purpose is Purpose.RERUN and has_a_run:
+    distinct: dict[object, Remedy] = {}
+    for remedy in by_loss(remedies):
+        has_a_run = any(earlier.only_starts_a_run and not earlier.finishes_a_revert for earlier in distinct.values())
+        if remedy.purpose is Purpose.RERUN and has_a_run:
             continue
-        # The run and the CLI may give one `submit` different flags.
-        found.setdefault((each.first, each.text) if each.ends_with_a_run else each.commands or each, each)
-    return tuple(found.values())
+        if remedy.ends_with_a_run:  # the run and the CLI may give one `submit` different flags
+            distinct.setdefault((remedy.first, remedy.text), remedy)
+        else:
+            distinct.setdefault(remedy.commands or remedy, remedy)
+    return tuple(distinct.values())
 
 
 def remedy_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
-    for place, remedy in enumerate(remedies):
-        lead = "then " if place and remedy.purpose is Purpose.RERUN else ""
-        for index, (text, commands) in enumerate(sentences.instructions(remedy)):
-            said = printable(_sentence(text if index else lead + text)[:-1], 1_000)
-            first, *more = _broken(f"{said}{':' if commands else ''}")
-            yield f"{'    ' if index else '  - '}{first}"
-            yield from (f"    {line}" for line in more)
-            yield from (INDENT + printable(command, sentences.UNLIMITED) for command in commands)
+    """Yield a bullet for each remedy, with its further steps and its commands indented below."""
+    for position, remedy in enumerate(remedies):
+        bullet = "  - "
+        lead = "then " if position > 0 and remedy.purpose is Purpose.RERUN else ""
+        for text, commands in sentences.instructions(remedy):
+            yield from _instruction_lines(bullet, lead + text, commands)
+            bullet = "    "
+            lead = ""
 
 
-def _broken(text: str) -> Iterator[str]:
+def _instruction_lines(bullet: str, text: str, commands: Sequence[str]) -> Iterator[str]:
+    instruction = printable(_sentence(text).removesuffix("."), 1_000)
+    if commands:
+        instruction += ":"
+    first, *rest = _break_at_commas(instruction)
+    yield bullet + first
+    for line in rest:
+        yield f"    {line}"
+    for command in commands:
+        yield INDENT + printable(command, sentences.UNLIMITED)
+
+
+def _break_at_commas(text: str) -> Iterator[str]:
     """Yield the text in lines of at most LINE characters, as far as it has commas to break after."""
     while len(text) > LINE and ", " in text[:LINE]:
         end = text.rindex(", ", 0, LINE) + 1
@@ -181,16 +201,19 @@ def _broken(text: str) -> Iterator[str]:
 def _details_of(insight: Insight) -> list[str]:
     """Return a notice's clauses, the first with the rule's ID, and its impact unless it has advice of its own."""
     lines = list(clauses(insight.what) if insight.details is None else insight.details)
-    if lines and insight.rule and not any(each.endswith(f"[{insight.rule}]") for each in lines):
+    if lines and insight.rule and not any(line.endswith(f"[{insight.rule}]") for line in lines):
         lines[0] = f"{printable(lines[0].rstrip('.'), LINE - 25)} [{insight.rule}]"
-    return lines if insight.remedies or insight.details is not None else [*lines, *clauses(insight.impact)]
+    if not insight.remedies and insight.details is None:
+        lines += clauses(insight.impact)
+    return lines
 
 
 def section(title: str, lines: Iterable[str]) -> list[str]:
-    return ["", title, *found] if (found := list(lines)) else []
+    body = list(lines)
+    return ["", title, *body] if body else []
 
 
-def _bare(text: str) -> str:
+def _normalize(text: str) -> str:
     return text.rstrip(".").lower()
 
 

@@ -45,16 +45,19 @@ def follow(
             act(situation)
         if situation.run and situation.run.result and reader.name:
             return situation.run.result
+        # Stay with the first active run, so that a queued one does not take its place.
         reader.name = situation.live.name if situation.live else ""
         if idle and not situation.live:
             idle()
             idle = None
-        left = PERIOD if timeout is None else min(PERIOD, started + timeout - reader.poller.clock.now())
-        if left <= timedelta(0):
-            return Result(
-                Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout or left)}; the run continues"
-            )
-        reader.poller.wait(left)
+        pause = PERIOD
+        if timeout is not None:
+            left = started + timeout - reader.poller.clock.now()
+            if left <= timedelta(0):
+                limit = format_duration(timeout or left)
+                return Result(Exit.CLI_TIMEOUT, f"not finished within {limit}; the run continues")
+            pause = min(PERIOD, left)
+        reader.poller.wait(pause)
 
 
 def _is_deleted(reader: Reader) -> bool:
@@ -67,24 +70,30 @@ def _is_deleted(reader: Reader) -> bool:
     return False
 
 
-def changes(before: Status | None, now: Status) -> Iterator[str]:
+def changes(before: Status | None, current: Status) -> Iterator[str]:
     """Yield one line for each change since the previous poll.
 
     At the first poll, yield everything except up-to-date machines.
     """
-    known = dict(_states(before)) if before else {machine.name: Phase.DONE for machine in now.machines}
-    for subject, state in _states(now):
+    known = dict(_states(before)) if before else {machine.name: Phase.DONE for machine in current.machines}
+    for subject, state in _states(current):
         if known.get(subject) != state:
             yield f"{subject}  {state}".rstrip()
-    there = {machine.name for machine in now.machines}
-    yield from (f"{machine.name}  gone" for machine in (before.machines if before else ()) if machine.name not in there)
-    was_open = _replacements(before) if before else {}
-    yield from (f"{subject}  closed" for subject in was_open if subject not in _replacements(now))
+    if before is None:
+        return
+    remaining = {machine.name for machine in current.machines}
+    for machine in before.machines:
+        if machine.name not in remaining:
+            yield f"{machine.name}  gone"
+    still_open = _replacements(current)
+    for subject in _replacements(before):
+        if subject not in still_open:
+            yield f"{subject}  closed"
 
 
 def _replacements(status: Status) -> dict[str, str]:
-    found = status.gate.replacements if status.gate else ()
-    return {_subject(each): printable(f"waits for {each.waiting_for}", 1_000) for each in found}
+    records = status.gate.replacements if status.gate else ()
+    return {_subject(record): printable(f"waits for {record.waiting_for}", 1_000) for record in records}
 
 
 def _subject(record: ReplacementStatus) -> str:
@@ -96,14 +105,17 @@ def _subject(record: ReplacementStatus) -> str:
 
 
 def _states(status: Status) -> Iterator[tuple[str, str]]:
+    """Yield a subject and its state for everything whose changes are printed."""
     if status.run:
         run = status.run
         step = activity(run) if run.suspended_for else run.step
-        yield run.name, " ".join(filter(None, ("Stopped" if run.is_stopped else run.phase, step, run.sentence)))
+        phase = "Stopped" if run.is_stopped else run.phase
+        yield run.name, " ".join(filter(None, (phase, step, run.sentence)))
     for machine in status.machines:
         yield machine.name, f"{machine.state or machine.phase}: {machine.waits_for}".removesuffix(": ")
-    for each in status.gate.pending if status.gate else ():
-        yield f"{each.kind} {each.pool}", str(each.state)
+    if status.gate:
+        for removal in status.gate.pending:
+            yield f"{removal.kind} {removal.pool}", str(removal.state)
     yield from _replacements(status).items()
     for insight in status.insights:
         yield insight.what, " ".join((insight.impact, *insight.commands))

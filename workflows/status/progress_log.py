@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from guards.shared.remedies import Risk
 from guards.shared.resources import MACHINES
 from guards.shared.text import printable
-from workflows.live.document import MachineStatus, Status
+from workflows.live.document import Status
 from workflows.live.insight import Insight, Level
 from workflows.live.progress import AT_REST, Delay, Phase
 from workflows.live.unsupervised import ENDING
@@ -53,56 +53,74 @@ class ProgressLog:
 
     def entries(self, status: Status) -> list[Entry]:
         """Return what is new in this status."""
-        found = [*self._of_the_run(status), *self._of_machines(status)]
+        previous = self._phases
+        self._phases = {machine.name: machine.phase for machine in status.machines}
+        entries = list(self._run_start(status))
+        entries += _unseen_deletions(previous or {}, self._phases)
+        entries += self._arrivals(status, previous)
+        entries += _departures(previous or {}, self._phases)
         has_ended = status.run is not None and status.run.name == self._run and status.run.exit is not None
-        return found if has_ended else [*found, *self._of_waits(status)]
+        if not has_ended:
+            entries += self._lasting_waits(status)
+        return entries
 
-    def _of_the_run(self, status: Status) -> Iterator[Entry]:
+    def _run_start(self, status: Status) -> Iterator[Entry]:
         run = status.run
         if run is None or run.exit is not None or run.name == self._run:
             return
         self._run = run.name
-        left = [f"{p.replicas - p.updated} in {p.name}" for p in status.pools if p.updated < p.replicas]
+        unfinished = [pool for pool in status.pools if pool.updated < pool.replicas]
+        left = [f"{pool.replicas - pool.updated} in {pool.name}" for pool in unfinished]
         yield Entry(f"{run.name}  outdated machines: {', '.join(left) or 'none'}")
 
-    def _of_machines(self, status: Status) -> Iterator[Entry]:
-        before, self._phases = self._phases, {machine.name: machine.phase for machine in status.machines}
-        for name, phase in (before or {}).items():
-            if name not in self._phases and phase is not Phase.DELETING:  # no poll saw its deletion
-                yield Entry(f"{name}  deleted")
+    def _arrivals(self, status: Status, previous: dict[str, Phase] | None) -> Iterator[Entry]:
+        """Yield the machines that have become up to date. `previous` is None at the first poll."""
         for machine in status.machines:
-            name, earlier = machine.name, (before or {}).get(machine.name)
-            is_new = earlier is None and (before is not None or machine.phase in _STARTING)
+            is_new = machine.phase in _STARTING if previous is None else machine.name not in previous
             if is_new or machine.phase in (Phase.OUTDATED, Phase.UPDATING):
-                self._expected.add(name)
-            if machine.phase is Phase.DONE and name in self._expected:
-                self._expected.remove(name)
-                yield Entry(f"{name}  {machine.phase}{_tally(status, machine)}")
-        for machine in status.machines:
-            if machine.phase in (Phase.DELETING, Phase.UPDATING) and (before or {}).get(machine.name) != machine.phase:
-                yield Entry(f"{machine.name}  {machine.phase}")
+                self._expected.add(machine.name)
+            if machine.phase is Phase.DONE and machine.name in self._expected:
+                self._expected.remove(machine.name)
+                yield Entry(f"{machine.name}  {machine.phase}{_tally(status, machine.pool)}")
 
-    def _of_waits(self, status: Status) -> Iterator[Entry]:
-        now, waits = status.looked_at, dict(_waits(status))
+    def _lasting_waits(self, status: Status) -> Iterator[Entry]:
+        now = status.looked_at
+        waits = dict(_waits(status))
         self._since = {key: self._since.get(key, now) for key, wait in waits.items() if wait.counts}
-        # A wait that disappears for a moment, as between two steps, is still the same.
-        seen = {key: now if key in waits else at for key, at in self._printed.items()}
-        self._printed = {key: at for key, at in seen.items() if now - at <= GRACE}
+        for key, seen_at in list(self._printed.items()):
+            if key in waits:
+                self._printed[key] = now
+            elif now - seen_at > GRACE:  # one that disappears for a moment, as between two steps, is still the same
+                del self._printed[key]
         for key, since in self._since.items():
             if key not in self._printed and now - since >= waits[key].grace:
                 self._printed[key] = now
                 yield waits[key].entry
 
 
-def _tally(status: Status, machine: MachineStatus) -> str:
-    done = sum(each.pool == machine.pool and each.phase is Phase.DONE for each in status.machines)
-    pool = next((each for each in status.pools if each.name == machine.pool), None)
-    return f" ({done} of {pool.replicas} in {pool.name})" if pool else ""
+def _unseen_deletions(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[Entry]:
+    for name, phase in previous.items():
+        if name not in current and phase is not Phase.DELETING:
+            yield Entry(f"{name}  deleted")
+
+
+def _departures(previous: dict[str, Phase], current: dict[str, Phase]) -> Iterator[Entry]:
+    for name, phase in current.items():
+        if phase in (Phase.DELETING, Phase.UPDATING) and previous.get(name) != phase:
+            yield Entry(f"{name}  {phase}")
+
+
+def _tally(status: Status, pool_name: str) -> str:
+    done = sum(machine.pool == pool_name and machine.phase is Phase.DONE for machine in status.machines)
+    for pool in status.pools:
+        if pool.name == pool_name:
+            return f" ({done} of {pool.replicas} in {pool.name})"
+    return ""
 
 
 def _waits(status: Status) -> Iterator[tuple[object, _Wait]]:
     """Yield everything that may be worth printing, with a key that stays the same while it lasts."""
-    is_busy = any(each.phase not in AT_REST and each.delay is Delay.NONE for each in status.machines)
+    is_busy = any(machine.phase not in AT_REST and machine.delay is Delay.NONE for machine in status.machines)
     for machine in status.machines:
         if machine.draining:
             text = printable(f"{machine.name}  still draining: {machine.waits_for}", 1_000)
@@ -125,10 +143,12 @@ def _is_expected(notice: Insight) -> bool:
 
 def _entry(status: Status, notice: Insight) -> Entry:
     """Return the notice with the commands of its first remedy that loses nothing. `explain` has the others."""
-    text = printable(notice.cause or notice.what, 1_000) + (f" [{notice.rule}]" if notice.rule else "")
+    text = printable(notice.cause or notice.what, 1_000)
+    if notice.rule:
+        text += f" [{notice.rule}]"
     if notice.level is not Level.INFO:
         text = f"{notice.level}: {text}"
     if notice.rule == "soak":  # its text has the time at which it ends
         return Entry(text)
-    safe = (each.commands for each in notice.remedies if each.loss is Risk.NOTHING and each.commands)
+    safe = (remedy.commands for remedy in notice.remedies if remedy.loss is Risk.NOTHING and remedy.commands)
     return Entry(text, next(safe, (status.explain,)))

@@ -8,7 +8,7 @@ from guards.core.explain.overdue import remedies_of, undo_hooks
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.plan import plan
-from guards.core.model import Machine
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules.exemptions import left_to_delete
@@ -46,7 +46,7 @@ def activity(situation: Situation, notices: Sequence[Insight]) -> str:
         return f"The rollout is in progress: {watched.name} is {state_of(situation, watched)}"
     if wait := next(_waits(situation), None):
         return f"The rollout is waiting for {traits(wait.rule).awaits or 'its preconditions'}"
-    if any(each.rule == "back-off" for each in notices):
+    if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
     if _unfinished_scopes(situation.poll):
         return "The rollout is in progress" if run else "The rollout is unfinished, and no run is active"
@@ -72,8 +72,12 @@ def _why_not_supervising(run: Run) -> str:
 
 
 def _waits(situation: Situation) -> Iterator[Wait]:
-    yield from (each for turn in plan(situation.in_run_scope) for each in turn.waits)
-    yield from (each for each in situation.poll.run_state.waits if not each.before)
+    """Yield the waits of the next removals, and then those that precede no removal."""
+    for turn in plan(situation.in_run_scope):
+        yield from turn.waits
+    for wait in situation.poll.run_state.waits:
+        if not wait.before:
+            yield wait
 
 
 def _in_transition(poll: Poll) -> list[Machine]:
@@ -82,22 +86,33 @@ def _in_transition(poll: Poll) -> list[Machine]:
 
 def to_look_at(situation: Situation, problems: Sequence[Insight]) -> Iterator[Remedy]:
     """Yield the step that inspects the machines in transition, unless they only distract from another problem."""
-    failed = any(each.rule == "last-run" for each in problems)
-    moving = [m for m in _in_transition(situation.poll) if not problems or failed or phase(m) is Phase.NOT_READY]
-    moving = [m for m in moving if not (problems and may_come_up(situation.poll, m))][:3]
-    if situation.live and not (moving or problems) and (wait := next(_waits(situation), None)):
-        if steps := undo_hooks(situation.poll, wait):
-            yield from steps
-        elif wait.rule in ("workload", "baseline") and wait.remedies:
-            yield from remedies_of(situation.poll, wait)
-        elif is_failing(wait):
-            yield safe("wait if the check will recover by itself, or else repair what it reports")
-        elif not may_need_a_person(wait):
-            yield safe("Nothing: the run continues by itself")
-    if moving:
-        which = few(machine.name for machine in moving)
-        text = f"check {which}" if problems else f"Wait. To look at {which}"
-        yield inspection(text, describe_machines(situation.poll, *moving))
+    poll = situation.poll
+    machines = _in_transition(poll)
+    if problems:
+        if not any(problem.rule == "last-run" for problem in problems):
+            machines = [machine for machine in machines if phase(machine) is Phase.NOT_READY]
+        machines = [machine for machine in machines if not may_come_up(poll, machine)]
+    if machines:
+        shown = machines[:3]
+        names = few(machine.name for machine in shown)
+        text = f"check {names}" if problems else f"Wait. To look at {names}"
+        yield inspection(text, describe_machines(poll, *shown))
+    elif situation.live and not problems:
+        yield from _advice_during_a_wait(situation)
+
+
+def _advice_during_a_wait(situation: Situation) -> Iterator[Remedy]:
+    wait = next(_waits(situation), None)
+    if wait is None:
+        return
+    if steps := undo_hooks(situation.poll, wait):
+        yield from steps
+    elif wait.rule in ("workload", "baseline") and wait.remedies:
+        yield from remedies_of(situation.poll, wait)
+    elif is_failing(wait):
+        yield safe("wait if the check will recover by itself, or else repair what it reports")
+    elif not may_need_a_person(wait):
+        yield safe("Nothing: the run continues by itself")
 
 
 def machine_lines(situation: Situation) -> Iterator[str]:
@@ -105,30 +120,44 @@ def machine_lines(situation: Situation) -> Iterator[str]:
     groups: dict[tuple[str, str], list[str]] = {}
     for machine in _in_transition(situation.poll):
         groups.setdefault((state_of(situation, machine), waits_for(machine)), []).append(machine.name)
-    for (state, why), machines in list(groups.items())[:MOST_CAUSES]:
-        first, *more = clauses(why)[:MOST_CAUSES] or [""]
-        yield f"{few(machines)} {'is' if len(machines) == 1 else 'are'} {state}: {first}".removesuffix(": ")
-        yield from (f"{machines[0]}: {each}" for each in more)
-    if rest := [name for machines in list(groups.values())[MOST_CAUSES:] for name in machines]:
-        yield f"also not available: {few(rest)}"
+    unlisted = []
+    for position, ((state, reason), names) in enumerate(groups.items()):
+        if position >= MOST_CAUSES:
+            unlisted += names
+            continue
+        first, *rest = clauses(reason)[:MOST_CAUSES] or [""]
+        verb = "is" if len(names) == 1 else "are"
+        yield f"{few(names)} {verb} {state}: {first}".removesuffix(": ")
+        for clause in rest:
+            yield f"{names[0]}: {clause}"
+    if unlisted:
+        yield f"also not available: {few(unlisted)}"
 
 
 def facts(situation: Situation) -> Iterator[str]:
     """Yield the open replacements, the work that is left, and the active run's deadline."""
     poll = situation.poll
     if situation.live:
-        yield from (f"{describe(each)} [replacement]" for each in replacements_of(situation) if each.departed_at)
+        for record in replacements_of(situation):
+            if record.departed_at:
+                yield f"{describe(record)} [replacement]"
     for pool in poll.pools:
-        if old := outdated(poll.snapshot, pool):
-            yield f"{pool}: {len(old)} outdated ({few(machine.name for machine in old)})"
-        if (count := len(poll.snapshot.machines_in(pool))) != pool.replicas:
-            yield f"{pool}: {count} of {pool.replicas} machines exist"
-        yield from (f"{pool}: {each}" for each in pool.unknown)
+        yield from _pool_facts(poll, pool)
     yield from left_to_delete(poll.snapshot)
     if situation.live and situation.watcher and situation.lease_state.progress_step in _unfinished_scopes(poll):
         yield from _deadline(poll, Scope(situation.lease_state.progress_step))
     if situation.live and (left := estimate(situation)):
         yield f"About {about(timedelta(seconds=left.seconds))} left, based on {left.source.label}"
+
+
+def _pool_facts(poll: Poll, pool: Pool) -> Iterator[str]:
+    if old := outdated(poll.snapshot, pool):
+        yield f"{pool}: {len(old)} outdated ({few(machine.name for machine in old)})"
+    count = len(poll.snapshot.machines_in(pool))
+    if count != pool.replicas:
+        yield f"{pool}: {count} of {pool.replicas} machines exist"
+    for reason in pool.unknown:
+        yield f"{pool}: {reason}"
 
 
 def _unfinished_scopes(poll: Poll) -> list[Scope]:

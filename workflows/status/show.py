@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 PIPE = 100
 """Output width in columns when there is no terminal."""
+_COMMAND_INDENT = " " * len("00:00:00   ")
 
 
 def show(status: "Status", console: "Console", *, wide: bool = False) -> None:
@@ -29,8 +30,8 @@ def show(status: "Status", console: "Console", *, wide: bool = False) -> None:
     show_lines(partial(screen, status, wide=wide), console)
 
 
-def show_lines(of_width: "Callable[[int], Iterable[Styled]]", console: "Console") -> None:
-    console.print(_text(of_width, console), soft_wrap=True)
+def show_lines(render: "Callable[[int], Iterable[Styled]]", console: "Console") -> None:
+    console.print(_rich_text(render, console), soft_wrap=True)
 
 
 @contextmanager
@@ -54,46 +55,49 @@ def _display(console: "Console", wide: bool) -> "Iterator[Callable[[Status], Non
         from rich.live import Live
 
         with Live(console=console, auto_refresh=False, vertical_overflow="visible") as live:
-            yield lambda status: live.update(_text(partial(_within, status, wide), console), refresh=True)
+            yield lambda status: live.update(_rich_text(partial(_live_lines, status, wide), console), refresh=True)
         return
     if wide:
-        yield _at_changes(console, lambda status, new: (_timed(status, line) for line in new))
+        yield _change_printer(console, lambda status, new: (_with_time(status, line) for line in new))
     else:
         yield partial(_log, console, ProgressLog())
 
 
 def _log(console: "Console", log: ProgressLog, status: "Status") -> None:
     for entry in log.entries(status):
-        commands = (f"{' ' * 11}{as_typed(printable(each, UNLIMITED))}" for each in entry.commands)
-        print(_timed(status, entry.text), *commands, sep="\n", file=console.file, flush=True)
+        lines = [_with_time(status, entry.text)]
+        for command in entry.commands:
+            lines.append(_COMMAND_INDENT + as_typed(printable(command, UNLIMITED)))
+        print(*lines, sep="\n", file=console.file, flush=True)
 
 
-def _timed(status: "Status", line: str) -> str:
+def _with_time(status: "Status", line: str) -> str:
     return f"{status.looked_at:%H:%M:%S} {as_typed(line)}"
 
 
 def as_json(console: "Console") -> "Callable[[Status], None]":
     """Return a function that prints the status as one line of JSON, the first time and after each change."""
-    return _at_changes(console, lambda status, _: [status.model_dump_json(by_alias=True)])
+    return _change_printer(console, lambda status, _: [status.model_dump_json(by_alias=True)])
 
 
-def _at_changes(
-    console: "Console", lines: "Callable[[Status, list[str]], Iterable[str]]"
+def _change_printer(
+    console: "Console", render: "Callable[[Status, list[str]], Iterable[str]]"
 ) -> "Callable[[Status], None]":
+    """Return a function that prints `render(status, changes)` for the first status, and for each that differs."""
     before: Status | None = None
 
-    def tell(status: "Status") -> None:
+    def print_changes(status: "Status") -> None:
         nonlocal before
         new = list(changes(before, status))
         if new or before is None:
-            console.file.write("".join(f"{line}\n" for line in lines(status, new)))
+            console.file.write("".join(f"{line}\n" for line in render(status, new)))
             console.file.flush()
         before = status
 
-    return tell
+    return print_changes
 
 
-def _within(status: "Status", wide: bool, width: int) -> Iterator[Styled]:
+def _live_lines(status: "Status", wide: bool, width: int) -> Iterator[Styled]:
     """Yield the lines of the status screen, splitting each long shell command over several lines with backslashes.
 
     The live display cuts off lines that are wider than the terminal, which would make a command unusable.
@@ -107,8 +111,8 @@ def _is_redrawn(console: "Console") -> bool:
     return console.file.isatty() and not console.is_dumb_terminal
 
 
-def _text(of_width: "Callable[[int], Iterable[Styled]]", console: "Console") -> "Text":
+def _rich_text(render: "Callable[[int], Iterable[Styled]]", console: "Console") -> "Text":
     from rich.text import Text
 
     width = console.width if _is_redrawn(console) else PIPE
-    return Text("\n", overflow="fold").join(Text(as_typed(line), style) for line, style in of_width(width))
+    return Text("\n", overflow="fold").join(Text(as_typed(line), style) for line, style in render(width))

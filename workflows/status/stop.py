@@ -50,11 +50,11 @@ def record_stop(cluster: ManagementCluster, situation: Situation) -> Iterator[st
     """Record the stop in the Lease. If that fails, the runs must still be stopped."""
     snapshot = situation.poll.snapshot
 
-    def stopped(record: RequestRecord) -> RequestRecord:
+    def add_stop(record: RequestRecord) -> RequestRecord:
         return with_generation(with_stop(record, snapshot.server_time), snapshot)
 
     try:
-        change_record(cluster, situation.poll.parameters, stopped)
+        change_record(cluster, situation.poll.parameters, add_stop)
     except (KubeError, Unreadable) as error:
         yield f"The stop could not be recorded in the Lease: {error}"
         unless = "Unless the run records it as it ends, a" if situation.live else "A"
@@ -87,11 +87,11 @@ def stop(cluster: ManagementCluster, namespace: str, run: Run) -> str:
         # A shutdown alone does not end the wait for a semaphore. Resubmit would copy any deadline but 0.
         shutdown["activeDeadlineSeconds"] = 0
 
-    def stopped(workflow: Object) -> Object:
+    def add_shutdown(workflow: Object) -> Object:
         spec = {key: value for key, value in workflow["spec"].items() if key != "suspend"}
         return workflow | {"spec": spec | shutdown}
 
-    edit(cluster, WORKFLOW, namespace, run.name, stopped)
+    edit(cluster, WORKFLOW, namespace, run.name, add_shutdown)
     if run.phase == "Pending" or run.in_queue:
         return "was removed from the queue"
     if run.cannot_start:
@@ -112,13 +112,23 @@ def after_stop(situation: Situation) -> Iterator[str]:
             yield "Cluster API keeps replacing machines. To pause it:"
             yield from (f"  {command}" for command in brake)
         return
+    yield from _what_the_gate_admits(situation)
+
+
+def _what_the_gate_admits(situation: Situation) -> Iterator[str]:
+    snapshot = situation.poll.snapshot
     close = f"  {ours('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
     needs_closing = any(only_a_run_closes(situation.poll, record) for record in to_finish(situation))
     if active_overrides(snapshot):
-        yield from ("An override still admits removals. To close it:", close)
+        yield "An override still admits removals. To close it:"
+        yield close
     elif (is_held or needs_closing) and not situation.queued_by_people:
-        yield from ("The rollout is held. To continue it later:", f"  {continue_command(situation)}")
-    yield from (f"{turn.pool} is exempt and keeps rolling out." for turn in plan(situation.poll) if turn.pool.exempt)
+        yield "The rollout is held. To continue it later:"
+        yield f"  {continue_command(situation)}"
+    for turn in plan(situation.poll):
+        if turn.pool.exempt:
+            yield f"{turn.pool} is exempt and keeps rolling out."
     if permits := outstanding(snapshot):
-        yield from (f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:", close)
+        yield f"{permits[0]} has a permit until the run revokes it. If its pod cannot run:"
+        yield close

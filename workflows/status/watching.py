@@ -41,16 +41,22 @@ def followed(  # noqa: PLR0913 - the options of two commands
 
     last: Situation | None = None
 
-    def polled(situation: "Situation") -> None:
+    def after_poll(situation: "Situation") -> None:
         nonlocal last
         last = situation
         if act:
             act(situation)
 
-    with nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE) as show:
-        end = follow(reader, show, timeout, polled, lambda: say(NO_ACTIVE_RUN))
-    if end.is_stop and last is not None:
-        return end, ending(with_undone(end, left_undone(last), ways_on(last)), None, about_runs("explain", last))
-    if end.exit is Exit.DONE or last is None or last.run is None or end is not last.run.result:
-        return end, []
-    return end, ending(end, hook_log(client, last.namespace, last.run), about_runs("explain", last))
+    display = nullcontext(as_json(console)) if form is Stream.JSON else shown(console, wide=form is Stream.WIDE)
+    with display as show:
+        result = follow(reader, show, timeout, after_poll, lambda: say(NO_ACTIVE_RUN))
+    if last is None:
+        return result, []
+    explain = about_runs("explain", last)
+    if result.is_stop:
+        stop = with_undone(result, left_undone(last), ways_on(last))
+        return result, ending(stop, None, explain)
+    is_from_the_run = last.run is not None and result is last.run.result  # and not, for example, from --timeout
+    if result.exit is Exit.DONE or not is_from_the_run:
+        return result, []
+    return result, ending(result, hook_log(client, last.namespace, last.run), explain)

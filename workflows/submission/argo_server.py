@@ -73,19 +73,20 @@ class ArgoServer:
         if not service.verify_ssl:  # the user asked for this, and urllib3 would print a warning for each request
             warnings.filterwarnings("ignore", f"Unverified HTTPS request .*'{re.escape(str(urlsplit(url).hostname))}'")
         self.connection = _Address(url)
-        self._service, self._owned = service, owned
+        self._service = service
+        self._owned = owned
         self.now: Callable[[], datetime] = ServerClock().now
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         read = WorkflowsService.get_workflow if kind is WORKFLOW else WorkflowsService.get_workflow_template
-        what = f"get {kind.resource} {namespace}/{name}"
-        return self._call(what, kind, name, lambda service: read(service, quote(name, safe=""), namespace))
+        action = f"get {kind.resource} {namespace}/{name}"
+        return self._call(action, kind, name, lambda service: read(service, quote(name, safe=""), namespace))
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         request = _CreateRequest(workflow=models.Workflow.model_validate(body), server_dry_run=dry_run or None)
-        what = f"create {kind.resource} in {namespace}"
+        action = f"create {kind.resource} in {namespace}"
         try:
-            return self._call(what, kind, "", lambda service: service.create_workflow(request, namespace))
+            return self._call(action, kind, "", lambda service: service.create_workflow(request, namespace))
         except Unreachable as error:
             raise Unreachable(f"{error}; the Workflow may have been created") from None
 
@@ -96,30 +97,32 @@ class ArgoServer:
         if self._owned:
             self._service.session.close()
 
-    def _call(self, what: str, kind: Kind, name: str, method: Callable[[WorkflowsService], object]) -> Object:
-        what = f"{what} on Argo Server {self.connection.server}"
-        response = self._send(what, _request_of(self._service, self.connection.server, method))
+    def _call(self, action: str, kind: Kind, name: str, method: Callable[[WorkflowsService], object]) -> Object:
+        action = f"{action} on Argo Server {self.connection.server}"
+        response = self._send(action, _request_of(self._service, self.connection.server, method))
         document: Object = {}
         with suppress(ValueError, TypeError):
             document = {**response.json()}
-        status, message = response.status_code, self._redacted(document.get("message", ""))
+        status, message = response.status_code, self._redact(document.get("message", ""))
         metadata = document.get("metadata")
         if status == 200 and isinstance(metadata, dict) and all(map(metadata.get, ("name", "namespace", "uid"))):
             return document | {"apiVersion": f"{kind.group}/{kind.versions[0]}", "kind": kind.name}
-        seen = f"{what}: HTTP {status}{message and f': {message}'}"
+        failure = f"{action}: HTTP {status}"
+        if message:
+            failure += f": {message}"
         if status == 401:
-            raise Unauthenticated(f"{seen}. Next: set a valid ARGO_TOKEN, or pass --context to use a kubeconfig")
+            raise Unauthenticated(f"{failure}. Next: set a valid ARGO_TOKEN, or pass --context to use a kubeconfig")
         if status == 403:
-            raise Forbidden(seen)
+            raise Forbidden(failure)
         if status == 404 and name and document.get("code") == _GRPC_NOT_FOUND and name in message:
-            raise NotFound(seen)  # any other 404 comes from a proxy or a wrong path
+            raise NotFound(failure)  # any other 404 comes from a proxy or a wrong path
         if status in (400, 409, 422) and message:
-            raise Invalid(seen)
+            raise Invalid(failure)
         if status >= 500 or status == 429:
-            raise Unreachable(seen)
-        raise Unreachable(f"{seen}, which is not a response of Argo's API. {_CHECK_ADDRESS}")
+            raise Unreachable(failure)
+        raise Unreachable(f"{failure}, which is not a response of Argo's API. {_CHECK_ADDRESS}")
 
-    def _send(self, what: str, request: dict[str, Any]) -> Any:
+    def _send(self, action: str, request: dict[str, Any]) -> Any:
         """Send one HTTP request, with a limit on its total time.
 
         It runs in a thread because the `requests` library applies its timeout to each read, and not to the whole
@@ -137,20 +140,20 @@ class ArgoServer:
         try:
             result = done.get(timeout=TIMEOUT)
         except queue.Empty:
-            raise Unreachable(f"{what}: no response within {TIMEOUT:g}s") from None
+            raise Unreachable(f"{action}: no response within {TIMEOUT:g}s") from None
         if not isinstance(result, Exception):
             return result
         while cause := result.__cause__ or result.__context__:
             result = cause
         untrusted = "CERTIFICATE_VERIFY_FAILED" in str(result)
         hint = "Set REQUESTS_CA_BUNDLE to the server's CA certificate" if untrusted else _CHECK_ADDRESS
-        raise Unreachable(f"{what}: {self._redacted(result)}. {hint}")
+        raise Unreachable(f"{action}: {self._redact(result)}. {hint}")
 
-    def _redacted(self, said: object) -> str:
+    def _redact(self, message: object) -> str:
         """Return text from the server or the HTTP library on one short line, without the token."""
-        text = str(said)
-        for secret in (self._service.token or "").split()[-1:]:
-            text = text.replace(secret, "<token>")
+        text = str(message)
+        if words := (self._service.token or "").split():  # such as "Bearer SECRET"
+            text = text.replace(words[-1], "<token>")
         return " ".join(text.split())[:500]
 
 
@@ -160,25 +163,22 @@ class _CreateRequest(models.WorkflowCreateRequest):
         return self.model_dump_json(**options)
 
 
-class _Built(Exception):
-    """An exception that intercepts the HTTP request that Hera has built and carries its arguments, so that Hera does
-    not send it.
-    """
+class _Intercepted(Exception):
+    """Carries the arguments of the HTTP request that Hera has built, and keeps Hera from sending it."""
 
 
 class _Recorder:
     def request(self, method: str, **options: Any) -> NoReturn:
-        raise _Built({"method": method, **options})
+        raise _Intercepted({"method": method, **options})
 
 
 def _request_of(service: WorkflowsService, url: str, method: Callable[[WorkflowsService], object]) -> dict[str, Any]:
-    """Return the HTTP request that a Hera WorkflowsService call would make, as keyword arguments for `requests`,
-    without sending it.
-    """
+    """Return the request that a call of Hera's service would send, as keyword arguments for `requests`."""
     recording: Any = copy.copy(service)
-    recording.host, recording.session = f"{url}/", _Recorder()  # without the slash, Hera drops the base path
+    recording.host = f"{url}/"  # without the slash, Hera drops the base path
+    recording.session = _Recorder()
     try:
         method(recording)
-    except _Built as built:
-        return dict(built.args[0])
+    except _Intercepted as intercepted:
+        return dict(intercepted.args[0])
     raise AssertionError("Hera made no request")

@@ -40,6 +40,8 @@ examples:
   capi-rollout submit --all --scope workers -o json
   capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
+_WaitForResult = Callable[[timedelta | None], tuple[Result, list[str]]]
+
 
 class DryRun(StrEnum):
     NONE = "none"
@@ -75,32 +77,38 @@ def submit(  # noqa: PLR0913 - a parameter is a flag
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
     """
     limit = timeout_of(timeout) if timeout is not None else None
-    if (watch or wait) and dry_run is not DryRun.NONE:
-        raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
-    if timeout is not None and not (watch or wait or (every and dry_run is DryRun.NONE)):
-        raise Problem(Exit.USAGE, "--timeout needs --wait or --watch")
-    if every and which.given.get("repair") == "true":
-        raise Problem(Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all")
+    _check_flags(which, dry_run, every=every, waits=watch or wait, has_timeout=timeout is not None)
     if every and dry_run is DryRun.NONE:
-        return _in_order(which, output, watch, limit)
+        return _submit_all(which, output, watch, limit)
     if every:
         return _dry_run_of_all(which, output, dry_run)
-    where = which.target()
-    if where.warning:
-        say(f"warning: {where.warning}")
-    with _submitted(which, where, dry_run, watch) as (created, result):
-        emit(created, output, table=_created(created, dry_run), name=_full_name(created))
+    target = which.target()
+    if target.warning:
+        say(f"warning: {target.warning}")
+    with _submit(which, target, dry_run, watch) as (created, wait_for_result):
+        emit(created, output, table=_creation_message(created, dry_run), name=_full_name(created))
         if watch or wait:
             with left_alone():
-                end, lines = result(limit)
-            say_ending(end, lines)
+                result, lines = wait_for_result(limit)
+            say_ending(result, lines)
     return None
 
 
+def _check_flags(which: Which, dry_run: DryRun, *, every: bool, waits: bool, has_timeout: bool) -> None:
+    """Raise Problem if the flags contradict each other."""
+    if waits and dry_run is not DryRun.NONE:
+        raise Problem(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
+    waits_for_each = every and dry_run is DryRun.NONE
+    if has_timeout and not (waits or waits_for_each):
+        raise Problem(Exit.USAGE, "--timeout needs --wait or --watch")
+    if every and which.given.get("repair") == "true":
+        raise Problem(Exit.USAGE, "--repair is a decision about one cluster. Next: pass --cluster instead of --all")
+
+
 @contextmanager
-def _submitted(
-    which: Which, where: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
-) -> "Iterator[tuple[Object, Callable[[timedelta | None], tuple[Result, list[str]]]]]":
+def _submit(
+    which: Which, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
+) -> "Iterator[tuple[Object, _WaitForResult]]":
     """Submit a run, and yield a pair: its Workflow, and a function that waits for the run's result.
 
     With `watch`, that function also returns the lines that describe a failure.
@@ -109,14 +117,14 @@ def _submitted(
     from workflows.submission.backend import argo_server
     from workflows.submission.limits import limits_ahead
 
-    warn(where.unused)
-    body = runs.submission(where)
+    warn(target.unused)
+    body = runs.submission(target)
 
     def create(backend: "Backend") -> "Object":
-        cluster = f"{where.parameters.cluster_namespace}/{where.parameters.cluster_name}"
-        say(f"cluster {cluster}  scope {where.parameters.scope}  Workflow namespace {where.namespace}")
-        notice = runs.blocked_by(backend, where)
-        created = runs.submit(backend, where, body, dry_run=dry_run is DryRun.SERVER)
+        cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
+        say(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
+        notice = runs.blocked_by(backend, target)
+        created = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
         if notice:
             say(notice)
         return created
@@ -133,29 +141,30 @@ def _submitted(
     else:
         with which.connected() as client:
             created = create(client)
-            for finding in limits_ahead(client, where):
+            for finding in limits_ahead(client, target):
                 say(f"warning: {finding}")
 
             def wait_for_result(limit: timedelta | None) -> tuple[Result, list[str]]:
                 if not watch:
                     return runs.wait(client, created, limit, tell=say), []
-                live = reader(client, where, created["metadata"]["name"])
+                live = reader(client, target, created["metadata"]["name"])
                 return followed(client, live, console(stderr=True), limit)
 
             yield created, wait_for_result
 
 
-def _in_order(which: Which, output: Output, watch: bool, limit: timedelta | None) -> None:
+def _submit_all(which: Which, output: Output, watch: bool, limit: timedelta | None) -> None:
     from workflows.submission import fleet
 
     failure: list[str] = []
 
     def roll(turn: fleet.Turn) -> Result:
-        with _submitted(which, turn.target, watch=watch) as (created, result):
+        nonlocal failure
+        with _submit(which, turn.target, watch=watch) as (created, wait_for_result):
             turn.run = created["metadata"]["name"]
-            say(_created(created, DryRun.NONE))
-            end, failure[:] = result(limit)
-            return end
+            say(_creation_message(created, DryRun.NONE))
+            result, failure = wait_for_result(limit)
+            return result
 
     turns = fleet.in_order(which.targets(), roll)
     names = "\n".join(f"workflow.argoproj.io/{turn.run}" for turn in turns if turn.run)
@@ -165,17 +174,18 @@ def _in_order(which: Which, output: Output, watch: bool, limit: timedelta | None
 
 
 def _dry_run_of_all(which: Which, output: Output, dry_run: DryRun) -> None:
-    found = []
-    for where in which.targets():
-        with _submitted(which, where, dry_run) as (created, _):
-            found.append(created)
-    table, names = "\n".join(_created(each, dry_run) for each in found), "\n".join(map(_full_name, found))
-    emit({"apiVersion": "v1", "kind": "List", "items": found}, output, table=table, name=names)
+    workflows = []
+    for target in which.targets():
+        with _submit(which, target, dry_run) as (created, _):
+            workflows.append(created)
+    table = "\n".join(_creation_message(workflow, dry_run) for workflow in workflows)
+    names = "\n".join(map(_full_name, workflows))
+    emit({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)
 
 
 def _full_name(workflow: "Object") -> str:
     return f"workflow.argoproj.io/{workflow['metadata'].get('name') or workflow['metadata']['generateName']}"
 
 
-def _created(workflow: "Object", dry_run: DryRun) -> str:
+def _creation_message(workflow: "Object", dry_run: DryRun) -> str:
     return f"{_full_name(workflow)} created" + ("" if dry_run is DryRun.NONE else f" ({dry_run} dry run)")

@@ -1,6 +1,4 @@
-"""`submit --all`: roll out the configured clusters one after another, stopping at the first run
-that does not succeed.
-"""
+"""`submit --all`: roll out the configured clusters in turn, until a run does not succeed."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -12,7 +10,7 @@ from guards.kube.errors import KubeError
 from guards.runner.follower import Unfinished
 from guards.shared.text import printable
 from workflows.submission.workflow import CreateUnconfirmed
-from workflows.terminal.layout import table
+from workflows.terminal.layout import table_lines
 from workflows.terminal.problem import Problem
 from workflows.terminal.target import Target
 
@@ -55,19 +53,19 @@ class Turn:
 
 
 def in_order(targets: Sequence[Target], roll: Callable[[Turn], Result]) -> list[Turn]:
-    """Roll out the target clusters in order, and stop at the first that does not succeed. Return the state and result
-    of every target.
+    """Roll out the clusters in order until one does not succeed, and return a Turn for every target.
 
-    The function `roll` handles one cluster: it submits a run, stores the run's name in its argument, and waits for the
-    result.
+    `roll` submits the run of one cluster, stores its name in the Turn, and waits for its result.
     """
     turns = [Turn(target) for target in targets]
     for turn in turns:
         try:
             turn.result = roll(turn)
         except (Problem, KubeError) as error:
-            may_run = turn.run or isinstance(error, CreateUnconfirmed)
-            turn.result = (Unfinished if may_run else Result)(error.exit, str(error))
+            if turn.run or isinstance(error, CreateUnconfirmed):
+                turn.result = Unfinished(error.exit, str(error))
+            else:
+                turn.result = Result(error.exit, str(error))
         except KeyboardInterrupt:
             turn.result = Unfinished(Exit.CTRL_C, "interrupted; a run that was submitted continues")
         if turn.result.exit is not Exit.DONE:
@@ -90,9 +88,11 @@ def outcome(turns: Sequence[Turn]) -> Result:
 
 
 def lines(turns: Sequence[Turn], width: int) -> list[str]:
-    rows = [(turn.cluster, turn.label, turn.run, *(_end(turn.result) if turn.result else ("", ""))) for turn in turns]
-    return [line for row in table([("CLUSTER", "STATE", "RUN", "EXIT", ""), *rows], width) for line in row]
-
-
-def _end(result: Result) -> tuple[str, str]:
-    return str(int(result.exit)), printable(result.reason, 200)
+    rows = [("CLUSTER", "STATE", "RUN", "EXIT", "")]
+    for turn in turns:
+        code = reason = ""
+        if turn.result:
+            code = str(int(turn.result.exit))
+            reason = printable(turn.result.reason, 200)
+        rows.append((turn.cluster, turn.label, turn.run, code, reason))
+    return table_lines(rows, width)

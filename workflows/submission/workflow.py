@@ -55,26 +55,30 @@ def anonymous(target: Target) -> Object:
 
 def submit(client: Backend, target: Target, body: Object, *, dry_run: bool) -> Object:
     """Check that the template is installed and compatible, then create the Workflow with a single request."""
-    template = _template(client, target.namespace, body["spec"]["workflowTemplateRef"]["name"])
+    template = _get_template(client, target.namespace, body["spec"]["workflowTemplateRef"]["name"])
     check_template(template, target)
     metadata = body["metadata"]
-    assigned = metadata.get("labels", {}) | instance_labels(_instance_id(template, target))
-    body = body | {"metadata": metadata | {"labels": assigned}}
+    labels = metadata.get("labels", {}) | instance_labels(_instance_id(template, target))
+    body = body | {"metadata": metadata | {"labels": labels}}
     try:
         return client.create(WORKFLOW, target.namespace, body, dry_run=dry_run)
     except Unauthenticated:
         raise
     except Forbidden as error:
-        raise _denied(client, "create", WORKFLOW, target.namespace, error) from error
+        raise _permission_problem(client, "create", WORKFLOW, target.namespace, error) from error
     except Invalid as error:
         raise Problem(Exit.USAGE, str(error)) from error
     except Unreachable as error:
-        selector = "=".join(next(iter(metadata["labels"].items())))
-        namespace = f"-n {target.namespace}"
-        listing = f"kubectl {namespace} get {WORKFLOWS}" if isinstance(client, Client) else f"argo list {namespace}"
-        raise CreateUnconfirmed(
-            error.exit, f"{error}. Next, before submitting again: {listing} -l {selector}"
-        ) from error
+        listing = _list_command(client, target.namespace, metadata["labels"])
+        raise CreateUnconfirmed(error.exit, f"{error}. Next, before submitting again: {listing}") from error
+
+
+def _list_command(client: Backend, namespace: str, labels: dict[str, str]) -> str:
+    """Return the command that lists the Workflows with the first of these labels."""
+    key, value = next(iter(labels.items()))
+    if isinstance(client, Client):
+        return f"kubectl -n {namespace} get {WORKFLOWS} -l {key}={value}"
+    return f"argo list -n {namespace} -l {key}={value}"
 
 
 def blocked_by(client: Backend, target: Target) -> str:
@@ -88,10 +92,11 @@ def blocked_by(client: Backend, target: Target) -> str:
         runs = client.list(WORKFLOW, target.namespace, labels_of(target.parameters), read_run)
     except KubeError:
         return ""
-    name = next((run.name for run in runs if run.suspension and run.suspension.needs_approval), None)
-    explain = cli_hint("explain", target.parameters.cluster_name, target.parameters.cluster_namespace)
-    notice = f"the run is queued until {name} is approved or stopped. Next: {explain}"
-    return notice if name else ""
+    for run in runs:
+        if run.suspension and run.suspension.needs_approval:
+            explain = cli_hint("explain", target.parameters.cluster_name, target.parameters.cluster_namespace)
+            return f"the run is queued until {run.name} is approved or stopped. Next: {explain}"
+    return ""
 
 
 def wait(
@@ -103,15 +108,13 @@ def wait(
     """
     metadata = workflow["metadata"]
     if isinstance(client, Client):  # Argo Server is only polled
-        own = (f"{key}={value}" for key, value in metadata.get("labels", {}).items() if key in _WATCHED_LABELS)
-        client.watch([WORKFLOW], metadata["namespace"], ",".join(own))
+        terms = (f"{key}={value}" for key, value in metadata.get("labels", {}).items() if key in _WATCHED_LABELS)
+        client.watch([WORKFLOW], metadata["namespace"], ",".join(terms))
     return Follower(client, client, metadata["namespace"], metadata["name"], metadata["uid"], tell).to_the_end(timeout)
 
 
 def _instance_id(template: Object, target: Target) -> str | None:
-    """Return the Argo controller's instance ID, from the config file or else from the applied
-    WorkflowTemplate's label.
-    """
+    """Return the Argo controller's instance ID. The WorkflowTemplate and the config file must agree on it."""
     applied = label(template, INSTANCE_LABEL)
     if applied and target.instance_id and applied != target.instance_id:
         raise Problem(
@@ -122,7 +125,7 @@ def _instance_id(template: Object, target: Target) -> str | None:
     return applied or target.instance_id
 
 
-def _template(client: Backend, namespace: str, name: str) -> Object:
+def _get_template(client: Backend, namespace: str, name: str) -> Object:
     try:
         return client.get(WORKFLOW_TEMPLATE_KIND, namespace, name)
     except NotServed as error:
@@ -137,7 +140,7 @@ def _template(client: Backend, namespace: str, name: str) -> Object:
     except Unauthenticated:
         raise
     except Forbidden as error:
-        raise _denied(client, "get", WORKFLOW_TEMPLATE_KIND, namespace, error) from error
+        raise _permission_problem(client, "get", WORKFLOW_TEMPLATE_KIND, namespace, error) from error
 
 
 def check_template(template: Object, target: Target) -> None:
@@ -150,7 +153,7 @@ def check_template(template: Object, target: Target) -> None:
         )
 
 
-def _denied(client: Backend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> Problem:
+def _permission_problem(client: Backend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> Problem:
     rule = f"{verb} {kind.resource}"
     direct = isinstance(client, Client)
     step = f"kubectl auth can-i {rule} -n {namespace}" if direct else "grant it to the token's ServiceAccount"

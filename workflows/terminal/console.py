@@ -63,7 +63,7 @@ def warn(warnings: Iterable[str]) -> None:
 
 def say(text: str, *, bold: bool = False) -> None:
     """Print a progress message to stderr."""
-    _tell(text, bold=bold)
+    _print_to_stderr(text, bold=bold)
 
 
 def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool = False) -> None:
@@ -78,18 +78,24 @@ def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool
         from workflows.yamls import plain as yamls
 
         text = yamls.dump(document).rstrip("\n")
+    elif output is Output.NAME:
+        text = name
     else:
-        text = name if output is Output.NAME else table if verbatim else as_typed(table)
+        text = table if verbatim else as_typed(table)
     if text:
         typer.echo(text, color=_colour())
 
 
 def say_result(code: int, sentence: str, brake: tuple[str, ...] = ()) -> None:
     """Print a run's final status message and any `brake` commands to stderr, then exit with `code`."""
-    colour = typer.colors.GREEN if code == 0 else typer.colors.RED
-    _tell(f"{'done' if code == 0 else f'exit {code}'}: {sentence}", fg=colour)
+    if code == 0:
+        _print_to_stderr(f"done: {sentence}", fg=typer.colors.GREEN)
+    else:
+        _print_to_stderr(f"exit {code}: {sentence}", fg=typer.colors.RED)
     if brake:
-        _tell("\n  ".join(["Brake: these commands pause the rollout, so that no replacement is created.", *brake]))
+        _print_to_stderr(
+            "\n  ".join(["Brake: these commands pause the rollout, so that no replacement is created.", *brake])
+        )
     raise typer.Exit(code)
 
 
@@ -137,7 +143,7 @@ def reported(command: Callable[P, None]) -> Callable[P, None]:
         except (Problem, KubeError) as error:
             if Debug.on:
                 traceback.print_exception(error)
-            _tell(f"error: {error}", fg=typer.colors.RED)
+            _print_to_stderr(f"error: {error}", fg=typer.colors.RED)
             raise typer.Exit(error.exit) from None
         except KeyboardInterrupt:
             say("interrupted")
@@ -146,7 +152,7 @@ def reported(command: Callable[P, None]) -> Callable[P, None]:
     return run
 
 
-def _tell(text: str, **style: Any) -> None:
+def _print_to_stderr(text: str, **style: Any) -> None:
     """Print text to stderr without control characters, because much of it comes from untrusted sources."""
     lines = (printable(line, LONGEST_LINE) for line in as_typed(text).split("\n"))
     # Without `file`, typer bypasses a live display, whose next redraw then erases the line.

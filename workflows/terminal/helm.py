@@ -13,7 +13,9 @@ Helm = Annotated[bool, typer.Option("--helm", help="Render local charts with `he
 
 def with_helm(wanted: bool) -> str | None:
     """Return the path of helm, or None if charts are not to be rendered. Raises Problem."""
-    found = shutil.which("helm") if wanted else None
-    if wanted and found is None:
+    if not wanted:
+        return None
+    path = shutil.which("helm")
+    if path is None:
         raise Problem(Exit.USAGE, "--helm: helm is not on PATH. Next: install it, or run the command without --helm")
-    return found
+    return path

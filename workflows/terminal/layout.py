@@ -3,7 +3,7 @@
 import re
 import sys
 from collections.abc import Iterator, Sequence
-from itertools import accumulate
+from itertools import accumulate, chain
 from shutil import get_terminal_size
 from textwrap import wrap
 
@@ -25,6 +25,7 @@ def readable_width() -> int:
 
 def wrapped(text: str, width: int, indent: str = GAP) -> list[str]:
     """Wrap text at spaces, never inside a name or a line to paste. `indent` applies to all lines but the first."""
+    # textwrap does not break at a NUL, so that stands in for the spaces of a line to paste.
     joined = _CONFIG_LINE.sub(lambda match: match[0].replace(" ", "\0"), text)
     lines = wrap(joined, max(width, 1), subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
     return [line.replace("\0", " ") for line in lines]
@@ -42,12 +43,19 @@ def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
     """
     filled = [column for column in zip(*rows, strict=True) if any(column[1:])]
     sizes = [max(map(len, column)) + len(GAP) for column in filled]
-    room = max(1, sum(end - len(GAP) <= width for end in accumulate(sizes)))
+    fitting = max(1, sum(end - len(GAP) <= width for end in accumulate(sizes)))
     for row in range(len(rows)):
-        beside = "".join(column[row].ljust(size) for column, size in zip(filled, sizes[:room], strict=False))
-        below = [_labelled(column[0], column[row]) for column in filled[room:] if row and column[row]]
+        beside = ""
+        below = []
+        for position, column in enumerate(filled):
+            heading, cell = column[0], column[row]
+            if position < fitting:
+                beside += cell.ljust(sizes[position])
+            elif row > 0 and cell:
+                below.append(f"{heading.lower()}: {cell}" if heading else cell)
         yield [beside.rstrip(), *wrapped(GAP + "; ".join(below), width)]
 
 
-def _labelled(heading: str, cell: str) -> str:
-    return f"{heading.lower()}: {cell}" if heading else cell
+def table_lines(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:
+    """Return the lines of `table` as one list."""
+    return list(chain.from_iterable(table(rows, width)))

@@ -12,7 +12,7 @@ def no_effect(reason: str, **flags: object) -> list[str]:
 
 def as_flags(arguments: Mapping[str, str]) -> dict[str, bool]:
     """Return the run parameters of a command line as the keywords of `no_effect`."""
-    return {knob.field: knob.name in arguments for knob in ASKED}
+    return {spec.field: spec.name in arguments for spec in ASKED}
 
 
 def unused_parameters(
@@ -24,14 +24,14 @@ def unused_parameters(
     """
     passed = as_flags(arguments)
 
-    def among(reason: str, *fields: str) -> list[str]:
+    def if_passed(reason: str, *fields: str) -> list[str]:
         return no_effect(reason, **{field: passed[field] for field in fields})
 
     if not parameters.covers(Scope.WORKERS):
-        yield from among("on how long a run of only the control plane may take", "workers_timeout")
+        yield from if_passed("on how long a run of only the control plane may take", "workers_timeout")
     if not parameters.covers(Scope.CONTROL_PLANE):
-        yield from among("on how long a run of only the workers may take", "control_plane_timeout")
-        yield from among("on a run of only the workers", "allow_two_control_planes")
+        yield from if_passed("on how long a run of only the workers may take", "control_plane_timeout")
+        yield from if_passed("on a run of only the workers", "allow_two_control_planes")
     if parameters.acknowledges:
         yield from no_effect("beside --repair or --machine", no_acknowledge=arguments.get("acknowledge") == "false")
     if not parameters.repair_machines:
@@ -39,9 +39,9 @@ def unused_parameters(
     if remediates is None:
         return
     if not parameters.enforce:
-        yield from among("in watch mode", "repair_after", "repair")
+        yield from if_passed("in watch mode", "repair_after", "repair")
         yield from no_effect("in watch mode", machine=parameters.repair_machines)
     if not remediates:
-        yield from among("while remediation is off", "remediate", "reboot_mode")
+        yield from if_passed("while remediation is off", "remediate", "reboot_mode")
         if not parameters.reboot_freed:
-            yield from among("without remediation or hosts.rebootFreed", "allow_talos_admin")
+            yield from if_passed("without remediation or hosts.rebootFreed", "allow_talos_admin")

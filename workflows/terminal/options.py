@@ -67,7 +67,7 @@ PullSecrets = Annotated[
 
 _ALIASES = {"clusterName": ("--cluster", "--cluster-name"), "repairMachines": ("--machine", "--repair-machines")}
 _REPEATABLE = ("repairMachines",)
-_OWN_DEFAULT = {
+_DEFAULT_HELP = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
     "maxRemediations": f"{DEFAULT_REMEDIATIONS} if remediation is enabled, else 0",
@@ -96,64 +96,75 @@ class Which:
         if self.given.keys() & {"clusterName", "clusterNamespace"}:
             raise Problem(Exit.USAGE, "--all and a cluster were both given. Next: pass only one")
         site = load_site(self.site or SITE)
-        places = ({"clusterName": each.name, "clusterNamespace": each.namespace} for each in site.clusters)
-        return [resolve(site, self.namespace, place | self.given) for place in places]
+        targets = []
+        for cluster in site.clusters:
+            selection = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace}
+            targets.append(resolve(site, self.namespace, selection | self.given))
+        return targets
 
     def connected(self) -> "AbstractContextManager[Client]":
         return management_cluster(self.kubeconfig, self.context)
 
 
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Return a decorator that gives a CLI command the shared flags, such as `--kubeconfig`, and one flag per run
-    parameter.
+    """Return a decorator that gives a command the shared flags, and one flag for each run parameter.
 
     The command receives their values in its first argument, a `Which` object.
     """
-    knobs = tuple(knob for knob in ASKED if knob.name not in without)
+    specs = tuple(spec for spec in ASKED if spec.name not in without)
     _, *shared = inspect.signature(Which).parameters.values()
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
         def run(**values: Any) -> None:
-            given = {knob.name: _text(value) for knob in knobs if (value := values.pop(knob.field)) is not None}
-            which = Which(split_cluster(given), **{p.name: values.pop(p.name) for p in shared})
-            command(which, **values)
+            arguments = {}
+            for spec in specs:
+                value = values.pop(spec.field)
+                if value is not None:
+                    arguments[spec.name] = _text(value)
+            options = {option.name: values.pop(option.name) for option in shared}
+            command(Which(split_cluster(arguments), **options), **values)
 
-        _, *own = inspect.signature(command, eval_str=True).parameters.values()
-        flags = [_flag(knob) for knob in knobs]
-        parameters = [p.replace(kind=inspect.Parameter.KEYWORD_ONLY) for p in (*shared, *own)] + flags
+        # Typer derives the flags from the signature, so `run` gets one that lists them all.
+        _, *specific = inspect.signature(command, eval_str=True).parameters.values()
+        parameters = [option.replace(kind=inspect.Parameter.KEYWORD_ONLY) for option in (*shared, *specific)]
+        parameters += [_flag(spec) for spec in specs]
         run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
-        run.__annotations__ = {p.name: p.annotation for p in parameters}
-        run.__doc__, run.__name__ = command.__doc__, command.__name__
+        run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+        run.__doc__ = command.__doc__
+        run.__name__ = command.__name__
         return run
 
     return decorate
 
 
-def _flag(knob: ParameterSpec) -> inspect.Parameter:
-    again = " The flag can be repeated." if knob.name in _REPEATABLE else ""
-    text = f"{knob.help}{again} [default: {_OWN_DEFAULT.get(knob.name, knob.default or 'empty')}]"
-    kind: Any = list[str] | None if knob.name in _REPEATABLE else str | None
-    if knob.default in ("true", "false"):
+def _flag(spec: ParameterSpec) -> inspect.Parameter:
+    repeatable = " The flag can be repeated." if spec.name in _REPEATABLE else ""
+    default = _DEFAULT_HELP.get(spec.name, spec.default or "empty")
+    text = f"{spec.help}{repeatable} [default: {default}]"
+    kind: Any = list[str] | None if spec.name in _REPEATABLE else str | None
+    if spec.default in ("true", "false"):
         kind = bool | None
-        option = typer.Option(f"{knob.flag}/--no-{knob.flag[2:]}", help=text)
+        option = typer.Option(f"{spec.flag}/--no-{spec.flag[2:]}", help=text)
     else:
-        complete = (lambda: list(knob.choices)) if knob.choices else None
-        names = _ALIASES.get(knob.name, (knob.flag,))
-        option = typer.Option(*names, metavar=_shape(knob), help=text, autocompletion=complete)
+        complete = (lambda: list(spec.choices)) if spec.choices else None
+        names = _ALIASES.get(spec.name, (spec.flag,))
+        option = typer.Option(*names, metavar=_metavar(spec), help=text, autocompletion=complete)
     return inspect.Parameter(
-        knob.field, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[kind, option]
+        spec.field, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[kind, option]
     )
 
 
-def _shape(knob: ParameterSpec) -> str:
+def _metavar(spec: ParameterSpec) -> str:
     """Return the flag's metavar: its choices, or the value type inferred from its default."""
-    if knob.name == "clusterName":
+    if spec.name == "clusterName":
         return "[NAMESPACE/]NAME"
-    if knob.choices:
-        return "|".join(knob.choices)
-    if knob.default and knob.default.isdecimal():
+    if spec.choices:
+        return "|".join(spec.choices)
+    if spec.default and spec.default.isdecimal():
         return "COUNT"
-    return "DURATION" if knob.default and knob.default[0].isdecimal() else knob.field.rsplit("_", 1)[-1].upper()
+    if spec.default and spec.default[0].isdecimal():
+        return "DURATION"
+    return spec.field.rsplit("_", 1)[-1].upper()
 
 
 def _text(value: str | bool | list[str]) -> str:
@@ -162,19 +173,15 @@ def _text(value: str | bool | list[str]) -> str:
     return value if isinstance(value, str) else str(value).lower()
 
 
-def target(site_file: Path | None, namespace: str | None, given: dict[str, str]) -> Target:
-    """Return the cluster and run parameters that a command acts on, from the config file and the command-line flags
-    (`given`).
-
-    Raises Problem if they are invalid.
-    """
-    site = _site(site_file)
-    if site is None and not given.get("clusterName"):
+def target(site_file: Path | None, namespace: str | None, arguments: dict[str, str]) -> Target:
+    """Return the cluster and run parameters that the config file and the flags select. Raises Problem."""
+    site = _optional_site(site_file)
+    if site is None and not arguments.get("clusterName"):
         raise Problem(
             Exit.USAGE,
             f"no cluster given and no {SITE} found. Next: capi-rollout init, or add --cluster NAME or --site FILE",
         )
-    return resolve(site, namespace, given)
+    return resolve(site, namespace, arguments)
 
 
 def load_site(path: Path, *, for_export: bool = False) -> "Site":
@@ -186,13 +193,12 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
         if isinstance(error.__cause__, FileNotFoundError):
             init = "capi-rollout init" + ("" if path == SITE else f" --site {shlex.quote(str(path))}")
             raise Problem(Exit.USAGE, f"{error}. Next: {init}, or pass another file with --site FILE") from error
-        unread = isinstance(error.__cause__, OSError | UnicodeDecodeError)
-        raise Problem(
-            Exit.USAGE, f"{error}. Next: pass another file with --site FILE" if unread else str(error)
-        ) from error
+        if isinstance(error.__cause__, OSError | UnicodeDecodeError):
+            raise Problem(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
+        raise Problem(Exit.USAGE, str(error)) from error
 
 
-def _site(path: Path | None) -> "Site | None":
+def _optional_site(path: Path | None) -> "Site | None":
     """Load the config file. Return None if no path was given and the default file does not exist."""
     return None if path is None and not SITE.exists() else load_site(path or SITE)
 

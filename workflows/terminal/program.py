@@ -26,7 +26,5 @@ def name() -> str:
 
 
 def as_typed(text: str) -> str:
-    """Rewrite each `capi-rollout` command in the text to use the program name that the user actually invoked, such as
-    `python -m workflows`.
-    """
+    """Give each `capi-rollout` command in the text the program name that the user has typed."""
     return re.sub(OWN_COMMAND, lambda _: f"{name()} ", text)

@@ -19,7 +19,7 @@ class Unwritten(Exception):
         self.pipe_closed = isinstance(error, BrokenPipeError)
 
 
-class _Checked(io.FileIO):
+class _CheckedFile(io.FileIO):
     def write(self, data: Any, /) -> int:
         try:
             return super().write(data)
@@ -32,17 +32,17 @@ class _Checked(io.FileIO):
 @contextmanager
 def checked() -> Iterator[None]:
     """Make failed writes to stdout and stderr raise Unwritten within the context, and flush both on exit."""
-    with ExitStack() as ends:
+    with ExitStack() as cleanup:
         for name in ("stdout", "stderr"):
-            before: TextIO | None = getattr(sys, name)
-            if before is not None:  # None if the parent process closed it
-                stream = _checked(before)
-                ends.callback(setattr, sys, name, before)
-                ends.callback(stream.close)
+            original: TextIO | None = getattr(sys, name)
+            if original is not None:  # None if the parent process closed it
+                stream = _wrap(original)
+                cleanup.callback(setattr, sys, name, original)
+                cleanup.callback(stream.close)
                 setattr(sys, name, stream)
         yield
 
 
-def _checked(stream: TextIO) -> TextIO:
-    buffered = io.BufferedWriter(_Checked(stream.fileno(), "w", closefd=False))
+def _wrap(stream: TextIO) -> TextIO:
+    buffered = io.BufferedWriter(_CheckedFile(stream.fileno(), "w", closefd=False))
     return io.TextIOWrapper(buffered, stream.encoding, stream.errors, line_buffering=stream.isatty())

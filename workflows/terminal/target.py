@@ -57,55 +57,74 @@ class Hints:
 FLAGS = Hints()
 
 
-def resolve(site: "Site | None", namespace: str | None, given: dict[str, str], hints: Hints = FLAGS) -> Target:
+def resolve(site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: Hints = FLAGS) -> Target:
     """Return the cluster and run parameters that a command acts on. Raise Problem if a value is invalid.
 
-    If `given` lacks the cluster's name or namespace, it is taken from the config file. No other value from the config
+    If `arguments` lacks the cluster's name or namespace, it comes from the config file. No other value from the config
     file is submitted with the run, because the WorkflowTemplate already has them.
     """
-    given = split_cluster(given)
-    clusters = site.clusters if site else ()
-    names = [cluster.name for cluster in clusters]
-    if not given.get("clusterName") and len(names) > 1:
-        hint = hints.cluster.format(names[0])
-        raise Problem(Exit.USAGE, f"the config file has several clusters: {', '.join(names)}. Next: {hint}")
-    name = given.get("clusterName") or "".join(names)
-    of_site = [cluster.namespace for cluster in clusters if cluster.name == name]
-    if "clusterNamespace" not in given and len(of_site) > 1:
-        hint = hints.cluster.format(f"{of_site[0]}/{name}")
-        raise Problem(Exit.USAGE, f"{name} exists in namespaces {', '.join(of_site)}. Next: {hint}")
-    given = {"clusterName": name, "clusterNamespace": of_site[0] if of_site else "default"} | given
-    of_runs = site.parameters_of(given["clusterNamespace"], name) if site else {}
-    parameters = checked(of_runs | given, hints)
+    arguments = _with_cluster(site, split_cluster(arguments), hints)
+    name = arguments["clusterName"]
+    configured = site.parameters_of(arguments["clusterNamespace"], name) if site else {}
+    parameters = checked(configured | arguments, hints)
     namespace = namespace or (site.argo.namespace if site else ARGO_NAMESPACE)
     checked({"clusterName": "any", "workflowNamespace": namespace}, hints)
-    warning = f"{name} is not in the config file{did_you_mean(name, names)}" if site and not of_site else ""
+
+    cluster_namespaces = _namespaces_of(site, name)
+    warning = ""
+    if site and not cluster_namespaces:
+        names = [cluster.name for cluster in site.clusters]
+        warning = f"{name} is not in the config file{did_you_mean(name, names)}"
+    if site is None or namespace != site.argo.namespace:  # the config file says nothing about that installation
+        unused = tuple(unused_parameters(parameters, arguments, remediates=None))
+        return Target(parameters, arguments, namespace, warning=warning, unused=unused)
+
     remediates = None
-    if site and parameters.cluster_namespace in of_site and namespace == site.argo.namespace:
-        is_set = "maxRemediations" in of_runs | given
+    if parameters.cluster_namespace in cluster_namespaces:
+        is_set = "maxRemediations" in configured | arguments
         remediates = parameters.max_remediations > 0 if is_set else site.remediation.enabled
-    unused = tuple(unused_parameters(parameters, given, remediates=remediates))
-    if site is None or namespace != site.argo.namespace:
-        return Target(parameters, given, namespace, warning=warning, unused=unused)
-    return Target(parameters, given, namespace, site.argo.instance_id, site.argo.deadline, warning, unused)
+    unused = tuple(unused_parameters(parameters, arguments, remediates=remediates))
+    return Target(parameters, arguments, namespace, site.argo.instance_id, site.argo.deadline, warning, unused)
 
 
-def split_cluster(given: dict[str, str]) -> dict[str, str]:
+def _with_cluster(site: "Site | None", arguments: dict[str, str], hints: Hints) -> dict[str, str]:
+    """Add the cluster's name and namespace where they are missing. Raise Problem if several would fit."""
+    name = arguments.get("clusterName", "")
+    if not name and site and site.clusters:
+        names = [cluster.name for cluster in site.clusters]
+        name = names[0]
+        if len(names) > 1:
+            hint = hints.cluster.format(name)
+            raise Problem(Exit.USAGE, f"the config file has several clusters: {', '.join(names)}. Next: {hint}")
+    namespaces = _namespaces_of(site, name) or ["default"]
+    if "clusterNamespace" not in arguments and len(namespaces) > 1:
+        hint = hints.cluster.format(f"{namespaces[0]}/{name}")
+        raise Problem(Exit.USAGE, f"{name} exists in namespaces {', '.join(namespaces)}. Next: {hint}")
+    return {"clusterName": name, "clusterNamespace": namespaces[0]} | arguments
+
+
+def _namespaces_of(site: "Site | None", name: str) -> list[str]:
+    if site is None:
+        return []
+    return [cluster.namespace for cluster in site.clusters if cluster.name == name]
+
+
+def split_cluster(arguments: dict[str, str]) -> dict[str, str]:
     """Split a clusterName of the form NAMESPACE/NAME into clusterName and clusterNamespace."""
-    namespace, slash, name = given.get("clusterName", "").partition("/")
+    namespace, slash, name = arguments.get("clusterName", "").partition("/")
     if not (slash and name):
-        return given
-    if given.get("clusterNamespace", namespace) != namespace:
-        other = given["clusterNamespace"]
+        return arguments
+    if arguments.get("clusterNamespace", namespace) != namespace:
+        other = arguments["clusterNamespace"]
         raise Problem(
             Exit.USAGE, f"the cluster is {namespace}/{name}, but its namespace is {other}. Next: pass only one"
         )
-    return given | {"clusterName": name, "clusterNamespace": namespace}
+    return arguments | {"clusterName": name, "clusterNamespace": namespace}
 
 
-def checked(given: dict[str, str], hints: Hints = FLAGS) -> Parameters:
+def checked(arguments: dict[str, str], hints: Hints = FLAGS) -> Parameters:
     """Parse and validate the run parameters. Raise one Problem that names all the invalid ones."""
     try:
-        return read_parameters(given)
+        return read_parameters(arguments)
     except BadInput as error:
         raise Problem(error.exit, f"{error}. Next: {hints.parameters}") from error
