@@ -129,9 +129,9 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
             raise Problem(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
     if workloads and hooks_of:
         raise Problem(Exit.USAGE, "--workloads and --hooks-of exclude each other. Next: run the command once for each")
-    asked = Skip(replacement, hooks_of or "", since or "", workloads)
+    request = Skip(replacement, hooks_of or "", since or "", workloads)
     with _change(which, "") as change:
-        _print(change.skip(asked, partial(ask, yes=yes or dry_run), dry_run=dry_run))
+        _print(change.skip(request, partial(ask, yes=yes or dry_run), dry_run=dry_run))
 
 
 @reported
@@ -150,17 +150,17 @@ def approve(
     from workflows.live.insight import whole
     from workflows.terminal.person import whoami
 
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        now = reader(client, where).poll()
-        asked = approval.approve(client, now, spec, whoami())
-    waits = [each for each in now.poll.run_state.waits if each.rule == "approval" and each.key == asked.key]
-    _print(
-        [
-            *(printable(whole(each.finding), 2_000) for each in waits[:1]),
-            f"approved spec {asked.spec}; the run continues",
-        ]
-    )
+        situation = reader(client, target).poll()
+        request = approval.approve(client, situation, spec, whoami())
+    lines = []
+    for wait in situation.poll.run_state.waits:
+        if wait.rule == "approval" and wait.key == request.key:
+            lines.append(printable(whole(wait.finding), 2_000))
+            break
+    lines.append(f"approved spec {request.spec}; the run continues")
+    _print(lines)
 
 
 @contextmanager
@@ -169,9 +169,9 @@ def _change(which: Which, reason: str) -> "Iterator[Change]":
 
     if len(reason) > LONGEST_REASON:
         raise Problem(Exit.USAGE, f"--reason has {len(reason)} characters. Next: shorten it to {LONGEST_REASON}")
-    where = which.target()
+    target = which.target()
     with which.connected() as client:
-        yield Change(client, client, lambda: reader(client, where).poll(), reason)
+        yield Change(client, client, lambda: reader(client, target).poll(), reason)
 
 
 def _print(lines: Iterable[str]) -> None:

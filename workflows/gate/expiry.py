@@ -22,7 +22,7 @@ from workflows.live.mode import PROBES
 from workflows.manifests.admission.protection import BUDGET_LABEL, IGNORES_EXPIRING, PROBE
 from workflows.terminal.console import Problem
 
-_WITHOUT = "open the gate without --for, and close it yourself"
+_CLOSE_BY_HAND = "open the gate without --for, and close it yourself"
 
 
 def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot, opening: Opening) -> None:
@@ -30,22 +30,24 @@ def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapsho
     for _ in range(PROBES):
         gate = read_gate(cluster, snapshot.cluster.namespace, snapshot.cluster.name)
         try:
-            why = _why_not(cluster, clock, gate, opening)
+            obstacle = _obstacle(cluster, clock, gate, opening)
         except Conflict as error:
-            why = f"{error}. Next: try again"
-        if why is None:
+            obstacle = f"{error}. Next: try again"
+        if obstacle is None:
             return
-    raise Problem(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {why}")
+    raise Problem(Exit.REFUSED, f"nothing was changed, because --for could not be enforced: {obstacle}")
 
 
-def _why_not(cluster: ManagementCluster, clock: Clock, gate: Gate, opening: Opening) -> str | None:
-    found = enforcement(cluster, clock, gate)
-    if found.no_expiry:
-        return f"{found.no_expiry}. Next: {DOCTOR}, or {_WITHOUT}"
-    if found.gates_delete and opening.pool.scope is Scope.CONTROL_PLANE:
-        return f"{opening.pool} is held at a DELETE, for which the admission policy has no clock. Next: {_WITHOUT}"
+def _obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, opening: Opening) -> str | None:
+    policy = enforcement(cluster, clock, gate)
+    if policy.no_expiry:
+        return f"{policy.no_expiry}. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"
+    if policy.gates_delete and opening.pool.scope is Scope.CONTROL_PLANE:
+        return (
+            f"{opening.pool} is held at a DELETE, for which the admission policy has no clock. Next: {_CLOSE_BY_HAND}"
+        )
     if _is_protected(gate) and _is_whole_pool(opening) and not _protection_ignores_it(cluster, gate):
-        return f"the protection policy is from an earlier release. Next: {DOCTOR}, or {_WITHOUT}"
+        return f"the protection policy is from an earlier release. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"
     return None
 
 
@@ -69,7 +71,7 @@ def _is_whole_pool(opening: Opening) -> bool:
 
 def until_expiry(poll: Poll, opening: Opening, until: datetime) -> Opening:
     """Return the opening with the effect and the warnings of an override that expires at `until`."""
-    time, warnings = f"{until:%Y-%m-%d %H:%M:%S} UTC", opening.warnings
+    time = f"{until:%Y-%m-%d %H:%M:%S} UTC"
     effect = f"{opening.effect}\nThe override expires at {time}."
     if _is_whole_pool(opening):
         effect = f"It rolls out without permits, order or budget until {time}, even after later commits."
@@ -77,6 +79,8 @@ def until_expiry(poll: Poll, opening: Opening, until: datetime) -> Opening:
             effect += (
                 "\nIt stays protected from deletion and large scale-downs: only an override without --for lifts that."
             )
-    if until - poll.snapshot.server_time < (delay := longest_delay(poll, opening.pool)):
+    warnings = opening.warnings
+    delay = longest_delay(poll, opening.pool)
+    if until - poll.snapshot.server_time < delay:
         warnings += (f"the controller may back off for {format_duration(delay)}, past the expiry [back-off]",)
     return replace(opening, effect=effect, warnings=warnings)

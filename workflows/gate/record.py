@@ -1,6 +1,4 @@
-"""The updates that `gate open` and `gate close` make to a RolloutPermit's status: overrides, revoked permits and their
-history.
-"""
+"""What `gate open` and `gate close` write to a RolloutPermit: overrides, revoked permits and their history."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -35,7 +33,9 @@ def opened(gate: Gate, targets: tuple[Permit, ...], author: Author, until: datet
     An override lets machines be removed without a permit from a run, indefinitely or `until` it expires.
     """
     overrides = dict(mapping(dict(gate.stored), "status", "overrides"))
-    fields = author.fields | ({"expiresAt": timestamp(until)} if until else {})
+    fields = author.fields
+    if until:
+        fields["expiresAt"] = timestamp(until)
     for target in targets:
         limits = {"uid": target.uid or None, "generation": target.generation, "floor": target.floor}
         overrides[_key(target)] = fields | {key: value for key, value in limits.items() if value is not None}
@@ -51,15 +51,16 @@ def closed(gate: Gate, abandoned: tuple[Permit, ...], author: Author, *, release
     `release_sets` also clears `status.currentSets`, the field that makes the gate reject MachineSets for a newer pool
     spec.
     """
-    overrides = [each.as_permit for each in gate.overrides]
-    single = [each for each in overrides if each.uid and each.kind in (MACHINE, MACHINE_SET)]
-    kept = [each for each in gate.permits if each not in abandoned]
-    permits = (*revoked(gate.permits, author.at, kept), *revoked(single, author.at))
+    overrides = [override.as_permit for override in gate.overrides]
+    single_use = [permit for permit in overrides if permit.uid and permit.kind in (MACHINE, MACHINE_SET)]
+    kept = [permit for permit in gate.permits if permit not in abandoned]
+    permits = (*revoked(gate.permits, author.at, kept), *revoked(single_use, author.at))
     history = _history(gate, "close", (*overrides, *abandoned), author.fields)
     fields = {"overrides": {}, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
-    body = with_status(gate, fields | ({"currentSets": {}} if release_sets else {}))
-    if release_sets:
-        body["status"].pop("currentSetsExpireAt", None)
+    if not release_sets:
+        return with_status(gate, fields)
+    body = with_status(gate, fields | {"currentSets": {}})
+    body["status"].pop("currentSetsExpireAt", None)
     return body
 
 

@@ -33,13 +33,14 @@ class Skip:
 
 def record_of(gate: Gate, skip: Skip) -> Replacement:
     """Return the stored record that the command is about. Raises NotApplicable."""
-    records = {each.name: each for each in gate.records.replacements}
-    if (record := records.get(skip.replacement)) is None:
+    records = {record.name: record for record in gate.records.replacements}
+    record = records.get(skip.replacement)
+    if record is None:
         raise NotApplicable(f"no replacement named {skip.replacement} is open (open: {few(records) or 'none'})")
     if skip.since not in ("", record.since):
         raise NotApplicable(f"{record} has changed: its latest removal began at {record.since}, not at {skip.since}")
     if skip.hooks_of and not record.owes_hooks(skip.hooks_of):
-        pending = few(each.machine for each in record.pending) or "none"
+        pending = few(hooks.machine for hooks in record.pending) or "none"
         raise NotApplicable(f"{record} has no pending afterMachine hooks of {skip.hooks_of} (pending: {pending})")
     if skip.workloads and not (record.baseline and record.departed_at):
         raise NotApplicable(f"{record} does not wait for workloads")
@@ -50,17 +51,17 @@ def question(poll: Poll, record: Replacement, skip: Skip) -> str:
     """Return what the operator must confirm, in the words of the remedy that offers it."""
     if skip.hooks_of:
         remedy = skipping_hooks(poll, record, skip.hooks_of)
-        rest = "No run repeats those hooks. Any soak time and checks still follow."
+        effect = "No run repeats those hooks. Any soak time and checks still follow."
     elif skip.workloads:
         remedy = accepting_the_loss(poll, record)
-        rest = "The next machine may then go, and is compared on its own."
+        effect = "The next machine may then go, and is compared on its own."
     else:
         remedy = only_closing(poll, record)
-        rest = "The next machine may then go as soon as its own checks, if it has any, pass."
+        effect = "The next machine may then go as soon as its own checks, if it has any, pass."
     loss = " This can lose data." if remedy.loss is Risk.DATA else ""
     cluster = poll.snapshot.cluster
     subject = f"Cluster {cluster.namespace}/{cluster.name}, replacement {record.name} since {record.since}"
-    return f"{subject}: {remedy.text}.\n{rest}{loss}"
+    return f"{subject}: {remedy.text}.\n{effect}{loss}"
 
 
 def skipped(gate: Gate, skip: Skip) -> Object:
@@ -70,7 +71,8 @@ def skipped(gate: Gate, skip: Skip) -> Object:
     if skip.hooks_of:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.
         entry = {key: value for key, value in entries[name].items() if key != "availableAt"}
-        entries[name] = entry | {"pending": [e for e in items(entry, "pending") if e["machine"] != skip.hooks_of]}
+        entry["pending"] = [hooks for hooks in items(entry, "pending") if hooks["machine"] != skip.hooks_of]
+        entries[name] = entry
     elif skip.workloads:
         entries[name] = {key: value for key, value in entries[name].items() if key != "baseline"}
     else:

@@ -40,16 +40,22 @@ class Level(Protocol):
 
 
 def canary_parameter(site: Level, cluster: Level, pools: dict[str, Level]) -> str:
-    """Return a cluster's merged soak and approval settings as JSON, for the run parameter `canary`. Empty if none are
-    set.
+    """Return a cluster's soak and approval settings as JSON, for the run parameter `canary`. Empty if it has none.
 
     `pools` is keyed by `control-plane` or `workers/NAME`.
     """
-    shared = _given(site) | _given(cluster)
-    settings = {"": shared} | {key: shared | own for key, pool in pools.items() if (own := _given(pool))}
+    shared = _settings_of(site) | _settings_of(cluster)
+    settings = {"": shared}
+    for key, pool in pools.items():
+        if overrides := _settings_of(pool):
+            settings[key] = shared | overrides
     return json.dumps(settings, separators=(",", ":")) if any(settings.values()) else ""
 
 
-def _given(level: Level) -> dict[str, str | bool]:
-    stops = level.approval.model_dump(by_alias=True, exclude_none=True) if level.approval else {}
-    return ({"soak": level.soak} if level.soak else {}) | stops
+def _settings_of(level: Level) -> dict[str, str | bool]:
+    settings: dict[str, str | bool] = {}
+    if level.soak:
+        settings["soak"] = level.soak
+    if level.approval:
+        settings.update(level.approval.model_dump(by_alias=True, exclude_none=True))
+    return settings

@@ -7,6 +7,7 @@ import operator
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import NamedTuple
 
 from guards.checks.expression import CelMissing, Expression
 from guards.shared.check_specs import ObjectCheck
@@ -73,16 +74,22 @@ If it matches, a trailing comparison may not be the query's outermost operator.
 """
 
 
+class _Mistake(NamedTuple):
+    key: str
+    cause: str
+    fix: str
+
+
 def lost_negations(node: Node) -> Iterator[str]:
     """Yield an error for each unquoted CEL expression or label selector that starts with `!`.
 
     YAML reads the `!` as a tag and drops it, which can turn a check into its opposite.
     """
-    for key, each in node.entries().items():
-        if each.tag and key in ("expression", "selector"):
-            yield f"{each.place.path}:{each.place.line}: {key}: YAML drops the leading {each.tag!r}; quote the {key}"
-    for each in (*node.entries().values(), *node.items()):
-        yield from lost_negations(each)
+    for key, child in node.entries().items():
+        if child.tag and key in ("expression", "selector"):
+            yield f"{child.place.path}:{child.place.line}: {key}: YAML drops the leading {child.tag!r}; quote the {key}"
+    for child in (*node.entries().values(), *node.items()):
+        yield from lost_negations(child)
 
 
 def valid_selector(text: str) -> str:
@@ -98,19 +105,20 @@ def passable_query(text: str) -> str:
     A check passes only if the query returns samples with the value 1. For example, a query that ends in `== 0` returns
     only samples with the value 0, so it must use `== bool 0`.
     """
-    found = None if _WEAKER_THAN_A_COMPARISON.search(text) else _FILTER.search(text)
-    if found and not _COMPARISONS[found[1]](1, float(found[2])):
+    comparison = _FILTER.search(text)
+    if comparison is None or _WEAKER_THAN_A_COMPARISON.search(text):
+        return text
+    symbol, number = comparison.groups()
+    if not _COMPARISONS[symbol](1, float(number)):
         raise ValueError(
-            f"`{found[0].strip()}` keeps no sample that is 1, so the check can never pass; "
-            f"write `{found[1]} bool {found[2]}`"
+            f"`{comparison[0].strip()}` keeps no sample that is 1, so the check can never pass; "
+            f"write `{symbol} bool {number}`"
         )
     return text
 
 
 def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
-    """Yield (config key, error message) for each mistake that keeps a CEL health check on Kubernetes objects from ever
-    passing.
-    """
+    """Yield the config key and the error for each mistake that keeps a check of objects from ever passing."""
     mistakes = list(_request_mistakes(check))
     with suppress(CelMissing):  # export warns
         mistakes += _expression_mistakes(check)
@@ -118,34 +126,37 @@ def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
         yield key, f"{cause}, so the check can never pass; {fix}"
 
 
-def _request_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str, str]]:
+def _request_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     group = check.api_version.rpartition("/")[0]
-    namespaced, cluster_scoped = (
-        check.resource in known.get(group, "").split() for known in (_NAMESPACED, _CLUSTER_SCOPED)
-    )
+    namespaced = check.resource in _NAMESPACED.get(group, "").split()
+    cluster_scoped = check.resource in _CLUSTER_SCOPED.get(group, "").split()
     if "." not in group and not (namespaced or cluster_scoped):
         cause = f"Kubernetes serves no {check.resource} in {check.api_version}"
-        yield "apiVersion", cause, "see `kubectl api-resources` for apiVersion, kind and resource"
+        yield _Mistake("apiVersion", cause, "see `kubectl api-resources` for apiVersion, kind and resource")
     elif cluster_scoped and not check.secret:
         cause = f"{check.kind} is cluster-scoped and the management cluster is read with a namespaced Role"
-        yield "cluster", cause, "check a namespaced kind, or use a workload cluster's kubeconfig"
+        yield _Mistake("cluster", cause, "check a namespaced kind, or use a workload cluster's kubeconfig")
     elif cluster_scoped and check.namespace:
-        yield "namespace", f"{check.kind} is cluster-scoped", "remove namespace"
+        yield _Mistake("namespace", f"{check.kind} is cluster-scoped", "remove namespace")
     elif namespaced and check.secret and check.name and not check.namespace:
-        yield "name", f"a {check.kind} cannot be read by its name alone", "add namespace"
+        yield _Mistake("name", f"a {check.kind} cannot be read by its name alone", "add namespace")
     if re.search(r"[/%]", check.name):
-        yield "name", f"no object can be named {check.name!r}", "give the name without its kind or namespace"
+        yield _Mistake("name", f"no object can be named {check.name!r}", "give the name without its kind or namespace")
 
 
-def _expression_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str, str]]:
+def _expression_mistakes(check: ObjectCheck) -> Iterator[_Mistake]:
     text = check.expression
     for literal in _TIME_LITERAL.findall(text):
         if Expression(f"{literal} == {literal}").is_never_true():
-            yield "expression", f"{literal} is invalid", "write duration('24h') or timestamp('2030-01-31T12:00:00Z')"
+            yield _Mistake(
+                "expression", f"{literal} is invalid", "write duration('24h') or timestamp('2030-01-31T12:00:00Z')"
+            )
             return
     if check.allow_empty:
         return  # it passes while no such object exists
     if _NEVER_BOOLEAN.fullmatch(text):
-        yield "expression", f"{text.strip()} is not a boolean", "compare it with a value"
+        yield _Mistake("expression", f"{text.strip()} is not a boolean", "compare it with a value")
     elif Expression(text).is_never_true():
-        yield "expression", "the expression is never true", "to require that no object exists, set allowEmpty: true"
+        yield _Mistake(
+            "expression", "the expression is never true", "to require that no object exists, set allowEmpty: true"
+        )

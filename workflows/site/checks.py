@@ -1,13 +1,12 @@
 """The `checks` of the config file. Attribute docstrings become the schema and the reference page."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import timedelta
 from typing import Annotated
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, Field, ValidationError, ValidationInfo, model_validator
-from pydantic_core import InitErrorDetails
+from pydantic import AfterValidator, Field, ValidationInfo, model_validator
 
 from guards.checks.expression import CelMissing, why_invalid
 from guards.kube.access import pluralized
@@ -15,7 +14,17 @@ from guards.shared.check_specs import TENANT, Check, ObjectCheck, PrometheusChec
 from guards.shared.durations import parse_duration
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.site.check_mistakes import object_mistakes, passable_query, valid_selector
-from workflows.site.forms import CHECKED_CLUSTER, GROUP_VERSION, NOT_BLANK, RESOURCE, Duration, KindName, Name, Part
+from workflows.site.forms import (
+    CHECKED_CLUSTER,
+    GROUP_VERSION,
+    NOT_BLANK,
+    RESOURCE,
+    Duration,
+    KindName,
+    Name,
+    Part,
+    raise_mistakes,
+)
 
 FOR_EXPORT = {"export": True}
 """The pydantic validation context that `export` passes to reject health checks that can never pass.
@@ -32,20 +41,20 @@ LONGEST = 4000
 """Maximum length of an expression or query, in characters."""
 
 
-def _short(text: str) -> str:
+def _short_text(text: str) -> str:
     if len(text) > LONGEST:
         raise ValueError(f"{len(text)} characters, expected at most {LONGEST}")
     return text
 
 
-def _cel(text: str) -> str:
+def _valid_expression(text: str) -> str:
     with suppress(CelMissing):  # export warns, and the pods compile it
-        if why := why_invalid(text):
-            raise ValueError(why)
+        if reason := why_invalid(text):
+            raise ValueError(reason)
     return text
 
 
-def _url(text: str) -> str:
+def _valid_url(text: str) -> str:
     parts = urlsplit(text)
     if parts.username is not None:
         raise ValueError("the URL contains a login; put it into a Secret and name that in `secret`")
@@ -63,7 +72,7 @@ def _at_most_a_day(text: str) -> str:
     return text
 
 
-_Text = Annotated[str, Field(pattern=NOT_BLANK), AfterValidator(_short)]
+_Text = Annotated[str, Field(pattern=NOT_BLANK), AfterValidator(_short_text)]
 
 
 class Objects(Part):
@@ -86,7 +95,7 @@ class Objects(Part):
     """Name of the single object to check. If omitted, all objects of the kind are checked."""
     selector: Annotated[_Text, AfterValidator(_on_export(valid_selector))] | None = None
     """Label selector in kubectl's syntax, such as `app=db,tier!=test`."""
-    expression: Annotated[_Text, AfterValidator(_cel)]
+    expression: Annotated[_Text, AfterValidator(_valid_expression)]
     """CEL expression that must be true for every selected object. It can use the variables `object` and `now`."""
     secret: Name = KUBECONFIGS
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds the workload cluster's read-only
@@ -134,7 +143,7 @@ class Prometheus(Part):
     It passes if the result has at least one sample and every sample is 1.
     """
 
-    url: Annotated[str, AfterValidator(_url)]
+    url: Annotated[str, AfterValidator(_valid_url)]
     """Base URL that the step pods can reach, without `/api/v1`."""
     query: Annotated[_Text, AfterValidator(_on_export(passable_query))]
     """PromQL query whose samples must all be 1.
@@ -194,12 +203,3 @@ class HealthCheck(Part):
 
 
 Checks = Annotated[tuple[HealthCheck, ...], Field(strict=False)]
-
-
-def raise_mistakes(mistakes: Iterable[tuple[tuple[str | int, ...], str]]) -> None:
-    errors = [
-        InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
-        for path, text in mistakes
-    ]
-    if errors:
-        raise ValidationError.from_exception_data("Site", errors)

@@ -1,14 +1,12 @@
 """Derive a cluster's run parameters from the config file."""
 
 from guards.kube.capi.control_planes import registry
-from guards.parameters import Scope
-from guards.shared.canary import pool_key
 from guards.shared.check_specs import encode
 from guards.shared.storage import encode_storage
 from guards.shared.volumes import encode_volumes
 from workflows.site.canary import Level, canary_parameter
 from workflows.site.check_levels import checks_of
-from workflows.site.clusters import Cluster
+from workflows.site.clusters import Cluster, listed_pools
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import entries_of, storage_waivers
@@ -18,8 +16,11 @@ from workflows.site.volume_levels import declarations_of
 def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     """See `Site.asked_parameters`."""
     adapter = site.adapter_of(cluster)
-    inherits = site.remediation.enabled or "maxRemediations" in site.parameters
-    return cluster.parameters | ({"maxRemediations": "0"} if inherits and adapter and not adapter.remediable else {})
+    inherits_remediation = site.remediation.enabled or "maxRemediations" in site.parameters
+    parameters = dict(cluster.parameters)
+    if inherits_remediation and adapter and not adapter.remediable:
+        parameters["maxRemediations"] = "0"
+    return parameters
 
 
 def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
@@ -71,6 +72,5 @@ def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 
 
 def canary_of(site: SiteKeys, cluster: Cluster) -> str:
-    pools: dict[str, Level] = {Scope.CONTROL_PLANE: cluster.control_plane} if cluster.control_plane else {}
-    pools |= {pool_key(Scope.WORKERS, pool.name): pool for pool in cluster.workers}
+    pools: dict[str, Level] = {listed.key: listed.pool for listed in listed_pools(cluster)}
     return canary_parameter(site, cluster, pools)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from functools import cache
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, NamedTuple
 from zoneinfo import ZoneInfoNotFoundError, available_timezones
 
 from pydantic import (
@@ -29,6 +29,7 @@ from workflows.site.forms import (
     API_VERSION,
     NOTIFY,
     OBJECT_NAME,
+    KeyPath,
     KindName,
     Name,
     Part,
@@ -65,9 +66,7 @@ class Infrastructure(Part):
 
     @model_validator(mode="after")
     def _may_be_granted(self) -> "Infrastructure":
-        """Validate the infrastructure provider's API group and kinds, because the generated RBAC Role grants access to
-        them.
-        """
+        """Validate the API group and the kinds, because the generated Role grants access to them."""
         if reason := no_infrastructure(self.group, self.machines):
             raise ValueError(reason)
         if self.templates != f"{self.machines}Template":
@@ -151,15 +150,14 @@ class ControlPlane(Pool):
     """
 
 
-def _missing(pool: object, *path: int) -> Iterator[dict[str, Any]]:
-    """Yield an error for each key that this pool lacks in the config file but that `export` needs to generate its
-    manifests.
-    """
-    if isinstance(pool, dict | Pool):
-        given = dict(pool)
-        for key in ("replicas", "version", "talos_version", "machine_template"):
-            if given.get(to_camel(key), given.get(key)) is None:
-                yield {"type": "missing", "loc": (*path, to_camel(key)), "input": pool}
+def _missing_keys(pool: object, *path: int) -> Iterator[dict[str, Any]]:
+    """Yield an error for each key that the pool lacks, and that `export` needs to generate its manifests."""
+    if not isinstance(pool, dict | Pool):
+        return
+    values = dict(pool)
+    for key in ("replicas", "version", "talos_version", "machine_template"):
+        if values.get(to_camel(key), values.get(key)) is None:
+            yield {"type": "missing", "loc": (*path, to_camel(key)), "input": pool}
 
 
 class Notification(Part):
@@ -172,9 +170,9 @@ class Notification(Part):
     """
 
 
-def _absent_if_empty(given: object) -> object:
+def _absent_if_empty(value: object) -> object:
     """Treat `notify: {}` and an empty `urlSecret` as unset, because early releases accepted them."""
-    return None if given in ({}, {"urlSecret": None}) else given
+    return None if value in ({}, {"urlSecret": None}) else value
 
 
 class _Empty(Part):
@@ -207,10 +205,10 @@ def _zones() -> dict[str, str]:
 WindowText = Annotated[str, AfterValidator(_known_window)]
 
 
-def _known_protection(given: object) -> object:
-    if not (isinstance(given, bool) or given == "strict"):
-        raise ValueError(f"seen {given!r}, expected true, false or strict")
-    return given
+def _known_protection(value: object) -> object:
+    if not (isinstance(value, bool) or value == "strict"):
+        raise ValueError(f"seen {value!r}, expected true, false or strict")
+    return value
 
 
 _Strict = Annotated[Literal["strict"], WithJsonSchema({"type": "string", "enum": ["strict"]})]
@@ -236,8 +234,9 @@ class Exempt(Part):
 
         The run parameter `exempt` uses this format.
         """
-        workers = (pool_key(Scope.WORKERS, name) for name in self.machine_deployments)
-        return (*([str(Scope.CONTROL_PLANE)] if self.control_plane else []), *workers)
+        keys = [str(Scope.CONTROL_PLANE)] if self.control_plane else []
+        keys += [pool_key(Scope.WORKERS, name) for name in self.machine_deployments]
+        return tuple(keys)
 
 
 class Cluster(Part):
@@ -266,7 +265,7 @@ class Cluster(Part):
         tuple[Infrastructure, ...],
         Field(strict=False),
         BeforeValidator(
-            lambda given: [given] if isinstance(given, dict) else given,
+            lambda value: [value] if isinstance(value, dict) else value,
             json_schema_input_type=Infrastructure | tuple[Infrastructure, ...],
         ),
     ]
@@ -329,7 +328,7 @@ class Cluster(Part):
     @field_validator("control_plane", "workers", mode="wrap")
     @classmethod
     def _exported_pools_are_complete(
-        cls, given: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo
+        cls, value: Any, validate: ValidatorFunctionWrapHandler, info: ValidationInfo
     ) -> Any:
         """Require all manifest fields of every pool if the cluster sets `overlay`.
 
@@ -337,12 +336,15 @@ class Cluster(Part):
         """
         errors: list[Any] = []
         if info.data.get("overlay"):
-            pools = enumerate(given) if isinstance(given, list | tuple) else ()
-            errors += [*_missing(given), *(each for number, pool in pools for each in _missing(pool, number))]
+            if isinstance(value, list | tuple):
+                for number, pool in enumerate(value):
+                    errors += _missing_keys(pool, number)
+            else:
+                errors += _missing_keys(value)
         if not errors:
-            return validate(given)
+            return validate(value)
         try:
-            validate(given)
+            validate(value)
         except ValidationError as error:
             errors = [*error.errors(), *errors]
         raise ValidationError.from_exception_data("Cluster", errors)
@@ -358,8 +360,13 @@ class Cluster(Part):
         require_unique("workers", [pool.name for pool in self.workers])
         require_unique("workerOrder", self.worker_order)
         require_unique("exempt.machineDeployments", self.exempt.machine_deployments)
+        return self
+
+    @model_validator(mode="after")
+    def _exempt_pools_have_no_safeguards(self) -> "Cluster":
         exempt = [pool for pool in self.workers if pool.name in self.exempt.machine_deployments]
-        exempt += [self.control_plane] if self.control_plane and self.exempt.control_plane else []
+        if self.control_plane and self.exempt.control_plane:
+            exempt.append(self.control_plane)
         for pool in exempt:
             if pool.soak or pool.approval or pool.checks:
                 raise ValueError(f"pool {pool.name} is exempt, so its soak, approval and checks would not hold it")
@@ -369,3 +376,19 @@ class Cluster(Part):
                     "remove the hooks, or remove the pool from exempt"
                 )
         return self
+
+
+class ListedPool(NamedTuple):
+    path: KeyPath
+    """Where the pool is within its cluster's entry."""
+    key: str
+    """`control-plane` or `workers/NAME`."""
+    pool: Pool
+
+
+def listed_pools(cluster: Cluster) -> Iterator[ListedPool]:
+    """Yield the pools that the config file lists for a cluster, the control plane first."""
+    if cluster.control_plane:
+        yield ListedPool(("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane)
+    for number, pool in enumerate(cluster.workers):
+        yield ListedPool(("workers", number), pool_key(Scope.WORKERS, pool.name), pool)

@@ -12,12 +12,13 @@ class SiteError(Exception):
 
 
 def listed_errors(path: Path, errors: list[str]) -> str:
-    return "\n  ".join([f"{path}: {len(errors)} {'error' if len(errors) == 1 else 'errors'}", *errors])
+    noun = "error" if len(errors) == 1 else "errors"
+    return "\n  ".join([f"{path}: {len(errors)} {noun}", *errors])
 
 
 def read_document(path: Path) -> Node:
     try:
-        found = parse(read_text(path), str(path))
+        documents = parse(read_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
         raise SiteError(f"{path}: cannot be read ({reason})") from error
@@ -25,6 +26,6 @@ def read_document(path: Path) -> Node:
         raise SiteError(f"{path}:{error.place.line}: not YAML: {error}") from error
     except OverLimit as error:
         raise SiteError(f"{path}:{error.place.line}: {error} (docs/configuration.md)") from error
-    if len(found) != 1:
-        raise SiteError(f"{path}: {len(found)} documents, expected one with the keys image and clusters")
-    return found[0]
+    if len(documents) != 1:
+        raise SiteError(f"{path}: {len(documents)} documents, expected one with the keys image and clusters")
+    return documents[0]

@@ -1,6 +1,4 @@
-"""Reject config file keys that need enforce mode, such as `soak` or `hooks`, if they apply only to clusters in watch
-mode.
-"""
+"""Reject the keys that need enforce mode, such as `soak`, where they apply only to clusters in watch mode."""
 
 from collections.abc import Iterator
 
@@ -8,47 +6,38 @@ from pydantic import ValidationError
 from pydantic.alias_generators import to_camel
 from pydantic_core import InitErrorDetails
 
+from workflows.site.clusters import listed_pools
+from workflows.site.forms import KeyPath, Part, value_error
 from workflows.site.keys import SiteKeys
 
 KEYS = ("protect", "soak", "approval", "storage", "volumes", "checks", "hooks", "max_concurrent_clusters")
 """The config file keys (in snake case) that may be set only in enforce mode, at the top, cluster or pool level."""
-_Location = tuple[str | int, ...]
 
 
 def require_enforce(site: SiteKeys) -> None:
-    """Raise a ValidationError if a config key that needs enforce mode, such as `soak`, applies only to clusters in
-    watch mode.
-
-    The error lists every such key.
-    """
-    errors = [
-        InitErrorDetails(
-            type="value_error", loc=(*path, to_camel(key)), input=value, ctx={"error": ValueError(_error(whom))}
-        )
-        for path, part, whom in _watched(site)
-        for key in KEYS
-        if (value := getattr(part, key, None))
-    ]
-    for index, cluster in enumerate(site.clusters):
-        if not cluster.trigger and not site.enforces(cluster):  # it would roll out all the same, but unwatched
-            cause = {"error": ValueError(_error(f"cluster {cluster.name}"))}
-            errors.append(
-                InitErrorDetails(type="value_error", loc=("clusters", index, "trigger"), input=False, ctx=cause)
-            )
+    """Raise a ValidationError that lists every key that needs enforce mode, and lacks it."""
+    errors: list[InitErrorDetails] = []
+    if not site.enforced:
+        errors += _errors_in(site, (), "at least one cluster")
+    watched = {index: cluster for index, cluster in enumerate(site.clusters) if not site.enforces(cluster)}
+    for index, cluster in watched.items():
+        subject = f"cluster {cluster.name}"
+        errors += _errors_in(cluster, ("clusters", index), subject)
+        for listed in listed_pools(cluster):
+            errors += _errors_in(listed.pool, ("clusters", index, *listed.path), subject)
+    for index, cluster in watched.items():
+        if not cluster.trigger:  # it would roll out all the same, but unwatched
+            errors.append(_error(("clusters", index, "trigger"), cluster.trigger, f"cluster {cluster.name}"))
     if errors:
         raise ValidationError.from_exception_data("Site", errors)
 
 
-def _error(whom: str) -> str:
-    return f"needs enforce: true for {whom}, because a run in watch mode cannot hold a machine (docs/install.md)"
+def _errors_in(level: Part, path: KeyPath, subject: str) -> Iterator[InitErrorDetails]:
+    for key in KEYS:
+        if value := getattr(level, key, None):  # not every level has every key
+            yield _error((*path, to_camel(key)), value, subject)
 
 
-def _watched(site: SiteKeys) -> Iterator[tuple[_Location, object, str]]:
-    if not site.enforced:
-        yield (), site, "at least one cluster"
-    for index, cluster in enumerate(site.clusters):
-        if not site.enforces(cluster):
-            path, whom = ("clusters", index), f"cluster {cluster.name}"
-            yield path, cluster, whom
-            yield (*path, "controlPlane"), cluster.control_plane, whom
-            yield from (((*path, "workers", number), pool, whom) for number, pool in enumerate(cluster.workers))
+def _error(path: KeyPath, value: object, subject: str) -> InitErrorDetails:
+    text = f"needs enforce: true for {subject}, because a run in watch mode cannot hold a machine (docs/install.md)"
+    return value_error(path, text, value)

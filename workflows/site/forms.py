@@ -1,11 +1,20 @@
 """Value patterns for the config file, their descriptions for error messages, and the base class of its sections."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Annotated, Any
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, GetJsonSchemaHandler, model_validator
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    GetJsonSchemaHandler,
+    ValidationError,
+    model_validator,
+)
 from pydantic.alias_generators import to_camel
+from pydantic_core import InitErrorDetails
 
 from guards.kube.capi.control_planes.registry import PROVIDERS
 from guards.parameters import Notify as _Notify
@@ -87,6 +96,9 @@ ServiceAccount = Annotated[str, Field(pattern=SERVICE_ACCOUNT)]
 Version = Annotated[str, Field(pattern=VERSION)]
 TalosVersion = Annotated[str, Field(pattern=TALOS_VERSION)]
 
+KeyPath = tuple[str | int, ...]
+"""The keys and list indexes that lead to a value of the config file."""
+
 EXTENSION = "x-"
 """Prefix of keys that are ignored, as in Compose files: a place for YAML anchors."""
 
@@ -108,10 +120,10 @@ class Part(BaseModel):
 
     @model_validator(mode="before")
     @classmethod
-    def _without_extensions(cls, given: Any) -> Any:
-        if not isinstance(given, dict):
-            return given
-        return {key: value for key, value in given.items() if not str(key).startswith(EXTENSION)}
+    def _without_extensions(cls, mapping: Any) -> Any:
+        if not isinstance(mapping, dict):
+            return mapping
+        return {key: value for key, value in mapping.items() if not str(key).startswith(EXTENSION)}
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core_schema: Any, handler: GetJsonSchemaHandler) -> dict[str, Any]:
@@ -120,10 +132,22 @@ class Part(BaseModel):
         return schema
 
 
-def require_unique(what: str, names: Sequence[str]) -> None:
-    twins = sorted({name for name in names if list(names).count(name) > 1})
-    if twins:
-        raise ValueError(f"{what}: {', '.join(twins)} listed more than once")
+def value_error(path: KeyPath, text: str, value: object = None) -> InitErrorDetails:
+    """Return an error that pydantic reports as if the validator of the key at `path` had raised it."""
+    return InitErrorDetails(type="value_error", loc=path, input=value, ctx={"error": ValueError(text)})
+
+
+def raise_mistakes(mistakes: Iterable[tuple[KeyPath, str]]) -> None:
+    """Raise one ValidationError that lists all the mistakes, if there are any."""
+    errors = [value_error(path, text) for path, text in mistakes]
+    if errors:
+        raise ValidationError.from_exception_data("Site", errors)
+
+
+def require_unique(key: str, names: Sequence[str]) -> None:
+    duplicates = sorted({name for name in names if list(names).count(name) > 1})
+    if duplicates:
+        raise ValueError(f"{key}: {', '.join(duplicates)} listed more than once")
 
 
 def empty_if_blank(value: object) -> object:
@@ -131,10 +155,10 @@ def empty_if_blank(value: object) -> object:
     return () if value is None else value
 
 
-def _with_unit(given: Any) -> Any:
-    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(given)):
-        raise ValueError(f"{given} has no unit; write {given}s, {given}m or {given}h")
-    return given
+def _with_unit(value: Any) -> Any:
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", str(value)):
+        raise ValueError(f"{value} has no unit; write {value}s, {value}m or {value}h")
+    return value
 
 
 Duration = Annotated[str, BeforeValidator(_with_unit)]

@@ -7,19 +7,13 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from pydantic import ValidationError
-from pydantic_core import InitErrorDetails
-
-from guards.parameters import Scope
-from guards.shared.canary import pool_key
 from guards.shared.hooks import Phase
 from guards.shared.text import described
-from workflows.site.clusters import Cluster, ControlPlane, Pool
+from workflows.site.clusters import Cluster, Pool, listed_pools
+from workflows.site.forms import KeyPath, raise_mistakes
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import entries_of, storage_steps
-
-_Location = tuple[str | int, ...]
 
 
 @dataclass(frozen=True)
@@ -30,18 +24,12 @@ class HookFiles:
     importable: bool = True
 
 
-def _pools(cluster: Cluster) -> Iterator[tuple[_Location, str, Pool]]:
-    if cluster.control_plane:
-        yield ("controlPlane",), str(Scope.CONTROL_PLANE), cluster.control_plane
-    for number, pool in enumerate(cluster.workers):
-        yield ("workers", number), pool_key(Scope.WORKERS, pool.name), pool
-
-
-def _levels(site: SiteKeys) -> Iterator[tuple[_Location, Hooks]]:
+def _levels(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
     yield ("hooks",), site.hooks
     for index, cluster in enumerate(site.clusters):
         yield ("clusters", index, "hooks"), cluster.hooks
-        yield from ((("clusters", index, *path, "hooks"), pool.hooks) for path, _, pool in _pools(cluster))
+        for listed in listed_pools(cluster):
+            yield ("clusters", index, *listed.path, "hooks"), listed.pool.hooks
 
 
 def _names(phase: Phase, *levels: Hooks) -> list[str]:
@@ -67,18 +55,29 @@ def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
 
     Empty if it has no hooks. `guards.shared.hooks.hooks_of` explains why a pool repeats some names of its cluster.
     """
-    listed: dict[str, dict[Phase, list[str]]] = {"": {}} | {key: {} for _, key, _ in _pools(cluster)}
+    by_pool = {"": _cluster_hooks(site, cluster)}
+    for listed in listed_pools(cluster):
+        by_pool[listed.key] = _pool_hooks(site, cluster, listed.pool)
+    with_hooks = {key: phases for key, phases in by_pool.items() if phases}
+    return json.dumps(with_hooks, separators=(",", ":")) if with_hooks else ""
+
+
+def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
+    by_phase = {}
     for phase in Phase:
-        steps = storage_steps(site, cluster, phase)
         early, late = _around_storage(phase, site.hooks, cluster.hooks)
-        if names := early + steps + late:
-            listed[""][phase] = names
-        for _, key, pool in _pools(cluster):
-            if of_pool := _names(phase, pool.hooks):
-                early, late = _around_storage(phase, site.hooks, cluster.hooks, pool.hooks)
-                listed[key][phase] = [name for name in early if name in of_pool] + steps + late
-    known = {key: phases for key, phases in listed.items() if phases}
-    return json.dumps(known, separators=(",", ":")) if known else ""
+        if names := early + storage_steps(site, cluster, phase) + late:
+            by_phase[phase] = names
+    return by_phase
+
+
+def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, list[str]]:
+    by_phase = {}
+    for phase in Phase:
+        if names := _names(phase, pool.hooks):
+            early, late = _around_storage(phase, site.hooks, cluster.hooks, pool.hooks)
+            by_phase[phase] = [name for name in early if name in names] + storage_steps(site, cluster, phase) + late
+    return by_phase
 
 
 def unprepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
@@ -90,13 +89,14 @@ def unprepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
     Each item is a description of the pool and the names of its `beforeMachine` hooks.
     """
     for cluster in site.enforced:
-        pools = {f"pool {pool.name}": pool.hooks for _, key, pool in _pools(cluster) if key not in cluster.exempt.keys}
+        gated = [listed.pool for listed in listed_pools(cluster) if listed.key not in cluster.exempt.keys]
+        pools = {f"pool {pool.name}": pool.hooks for pool in gated}
         if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
             pools["the control plane"] = Hooks()
         if not cluster.overlay:
             pools["any unlisted pool"] = Hooks()
-        for pool, own in pools.items():
-            levels = site.hooks, cluster.hooks, own
+        for pool, pool_hooks in pools.items():
+            levels = site.hooks, cluster.hooks, pool_hooks
             before = _names(Phase.BEFORE_MACHINE, *levels)
             if name in _names(Phase.AFTER_MACHINE, *levels) and name not in before and len(before) != 1:
                 yield f"{pool} of cluster {cluster.name}", before
@@ -108,19 +108,22 @@ def in_order(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     The list keeps the order in which each pool runs its hooks. Raise ValueError if the config lists hooks in
     contradictory orders.
     """
-    left = {hook.name: hook for _, level in _levels(site) for hook in level.of(phase)}
+    left: dict[str, Hook] = {}
+    for _, level in _levels(site):
+        left.update({hook.name: hook for hook in level.of(phase)})
     if not left:
         return ()
-    pairs = {
-        pair
-        for cluster in site.clusters
-        for own in (Hooks(), *(pool.hooks for _, _, pool in _pools(cluster)))
-        for pair in pairwise(_names(phase, site.hooks, cluster.hooks, own))
-    }
+    pairs: set[tuple[str, str]] = set()
+    for cluster in site.clusters:
+        pairs.update(pairwise(_names(phase, site.hooks, cluster.hooks)))
+        for listed in listed_pools(cluster):
+            pairs.update(pairwise(_names(phase, site.hooks, cluster.hooks, listed.pool.hooks)))
+    # A topological sort that keeps the order of the file wherever the pairs leave a choice.
     ordered = []
     while left:
         blocked = {later for earlier, later in pairs if earlier in left}
-        if (name := next((name for name in left if name not in blocked), None)) is None:
+        name = next((name for name in left if name not in blocked), None)
+        if name is None:
             raise ValueError(
                 f"the {phase} hooks {', '.join(left)} are listed in contradictory orders; "
                 "use one order in all clusters and pools, or different names"
@@ -135,29 +138,26 @@ def require_valid_hooks(site: SiteKeys) -> None:
     They conflict if a name is listed twice or has two different definitions, or if clusters or pools list the hooks of
     one phase in contradictory orders.
     """
-    errors = [
-        InitErrorDetails(type="value_error", loc=path, input=None, ctx={"error": ValueError(text)})
-        for path, text in _mistakes(site)
-    ]
-    if errors:
-        raise ValidationError.from_exception_data("Site", errors)
+    raise_mistakes(_mistakes(site))
 
 
-def _mistakes(site: SiteKeys) -> Iterator[tuple[_Location, str]]:
-    first: dict[tuple[Phase, str], tuple[_Location, Hook]] = {}
-    taken = {entry.name for cluster in site.clusters for entry in entries_of(site, cluster)}
+def _mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
+    definitions: dict[tuple[Phase, str], tuple[KeyPath, Hook]] = {}
+    storage_names: set[str] = set()
+    for cluster in site.clusters:
+        storage_names.update(entry.name for entry in entries_of(site, cluster))
     for path, level in _levels(site):
         for phase, number, hook in level.each():
             here = (*path, phase.value, number)
-            there, other = first.setdefault((phase, hook.name), (here, hook))
-            if hook.name in taken:
+            first_path, first_hook = definitions.setdefault((phase, hook.name), (here, hook))
+            if hook.name in storage_names:
                 yield here, f"{hook.name} is the name of a step that `storage` adds; rename the hook"
             elif hook.after_storage and phase is not Phase.AFTER_MACHINE:
                 yield here, f"afterStorage is only for afterMachine hooks; remove it from {hook.name}"
-            elif any(hook.name == each.name for each in level.of(phase)[:number]):
+            elif any(hook.name == earlier.name for earlier in level.of(phase)[:number]):
                 yield here, f"{hook.name} is listed more than once; give each {phase} hook its own name"
-            elif dict(hook) != dict(other):
-                where = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in there)[1:]
+            elif dict(hook) != dict(first_hook):
+                where = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in first_path)[1:]
                 yield here, f"{hook.name} is defined differently at {where}; hooks add up, so rename one of them"
     for phase in Phase:
         try:
@@ -166,56 +166,21 @@ def _mistakes(site: SiteKeys) -> Iterator[tuple[_Location, str]]:
             yield (), str(error)
 
 
-def as_hook(given: Any) -> Hook:
+def as_hook(code: Any) -> Hook:
     """Wrap a function or a Hera template in a Hook that takes its name. A Hook is returned unchanged."""
-    if isinstance(given, Hook):
-        return given
-    name = getattr(given, "__name__", None) or getattr(given, "name", None)
+    if isinstance(code, Hook):
+        return code
+    name = getattr(code, "__name__", None) or getattr(code, "name", None)
     if not isinstance(name, str):
-        raise ValueError(f"{described(given)} has no name; pass Hook(name=..., python=...)")
-    return Hook(name=name.replace("_", "-").strip("-").lower(), python=given)
-
-
-def changes(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
-    """Return the new values of the config (`Site`) fields that change when `hooks` are added.
-
-    The hooks are appended to the given pool or cluster, or to the top level if neither is given. Raises ValueError.
-    """
-    if cluster is None and pool is None:
-        return {"hooks": site.hooks + hooks}
-    found = [each for each in site.clusters if cluster in (None, each.name, f"{each.namespace}/{each.name}")]
-    if len(found) != 1:
-        known = ", ".join(f"{each.namespace}/{each.name}" for each in site.clusters)
-        raise ValueError(f"cluster is {described(cluster)}, expected one of {known}")
-    if pool == Scope.CONTROL_PLANE and not (found[0].control_plane or site.adapter_of(found[0])):
-        raise ValueError(f"cluster {found[0].name} has controlPlaneProvider: other, so only its workers have hooks")
-    changed = Cluster.model_validate(dict(found[0]) | _of_cluster(found[0], hooks, pool))
-    return {"clusters": tuple(changed if each is found[0] else each for each in site.clusters)}
-
-
-def _of_cluster(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, Any]:
-    def extended(pool: Pool) -> Pool:
-        return pool.model_copy(update={"hooks": pool.hooks + hooks})
-
-    if name is None:
-        return {"hooks": cluster.hooks + hooks}
-    if any(pool.name == name for pool in cluster.workers):
-        return {"workers": tuple(extended(pool) if pool.name == name else pool for pool in cluster.workers)}
-    control_plane = cluster.control_plane or ControlPlane(name=str(Scope.CONTROL_PLANE))  # only an overlay needs more
-    if name in (Scope.CONTROL_PLANE, control_plane.name):
-        return {"control_plane": extended(control_plane)}
-    known = ", ".join(pool.name for _, _, pool in _pools(cluster)) or "none"
-    raise ValueError(
-        f"cluster {cluster.name} lists no pool {described(name)}; its pools: {known}. "
-        f"Add a MachineDeployment to its `workers` as {{name: {name}}}; the control plane is {Scope.CONTROL_PLANE}"
-    )
+        raise ValueError(f"{described(code)} has no name; pass Hook(name=..., python=...)")
+    return Hook(name=name.replace("_", "-").strip("-").lower(), python=code)
 
 
 def phases_of(site: SiteKeys, hook: Hook) -> list[Phase]:
     """Return the phases that list a hook's function, container or template, under any name."""
     code = hook.python, hook.container, hook.template_ref
-    return [
-        phase
-        for phase in Phase
-        if any((each.python, each.container, each.template_ref) == code for each in in_order(site, phase))
-    ]
+    phases = []
+    for phase in Phase:
+        if any((other.python, other.container, other.template_ref) == code for other in in_order(site, phase)):
+            phases.append(phase)
+    return phases

@@ -28,28 +28,30 @@ LONGEST_NAME = 40
 """Maximum length of a hook's name, so that its template's name with the prefix stays within 63 characters."""
 
 
-def _short(name: str) -> str:
+def _short_name(name: str) -> str:
     if len(name) > LONGEST_NAME:
         raise ValueError(f"{len(name)} characters, expected at most {LONGEST_NAME}")
     return name
 
 
-def _code(given: Any) -> Any:
-    if isinstance(given, dict | list | int | float) or (isinstance(given, str) and not re.fullmatch(LOCATION, given)):
-        raise ValueError(f"seen {described(given)}, expected {FORMS[LOCATION]}")
-    return given
+def _valid_code(code: Any) -> Any:
+    """Accept FILE:ATTRIBUTE, or an object from a program, such as a function."""
+    is_bad_location = isinstance(code, str) and not re.fullmatch(LOCATION, code)
+    if is_bad_location or isinstance(code, dict | list | int | float):
+        raise ValueError(f"seen {described(code)}, expected {FORMS[LOCATION]}")
+    return code
 
 
-def _constants(given: dict[str, str]) -> dict[str, str]:
-    for key in given:
+def _valid_constants(constants: dict[str, str]) -> dict[str, str]:
+    for key in constants:
         if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", key):
             raise ValueError(f"seen the key {key!r}, expected letters, digits, underscores and hyphens")
         if key.lower().replace("-", "_") in (*VALUES, "values"):
             raise ValueError(f"{key} is provided by the run; choose another name")
-    return given
+    return constants
 
 
-def _value(name: str) -> str:
+def _known_value(name: str) -> str:
     if name not in VALUES:
         hint = did_you_mean(name, list(VALUES)) or f", expected one of {', '.join(VALUES)}"
         raise ValueError(f"{name} is not a value of the run{hint}")
@@ -117,12 +119,12 @@ class Hook(Part):
     An invalid argument raises `ValueError`.
     """
 
-    name: Annotated[Name, AfterValidator(_short)]
+    name: Annotated[Name, AfterValidator(_short_name)]
     """Name of the step, up to 40 characters.
 
     If the config file uses one name for several hooks of the same phase, they must be defined identically.
     """
-    python: Annotated[Any, AfterValidator(_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
+    python: Annotated[Any, AfterValidator(_valid_code), WithJsonSchema({"type": "string", "pattern": LOCATION})] = None
     """A hook written in Python, as `FILE:ATTRIBUTE` of a Hera `@script` function or template.
 
     The path is relative to the config file. `export` imports the file, also with `--check`. Set exactly one
@@ -135,11 +137,11 @@ class Hook(Part):
     """
     template_ref: TemplateRef | None = None
     """A template in a separately installed WorkflowTemplate to run as the hook."""
-    inputs: tuple[Annotated[str, AfterValidator(_value)], ...] = Field(default=(), strict=False)
+    inputs: tuple[Annotated[str, AfterValidator(_known_value)], ...] = Field(default=(), strict=False)
     """For a `templateRef` hook: which of the values available to hooks, such as `machine`, to pass to the template as
     input parameters.
     """
-    with_: Annotated[dict[str, str], AfterValidator(_constants), Field(alias="with")] = Field(default={})
+    with_: Annotated[dict[str, str], AfterValidator(_valid_constants), Field(alias="with")] = Field(default={})
     """Additional inputs for the hook, as constant strings."""
     service_account_name: Annotated[ObjectName, AfterValidator(_not_reserved)] | None = None
     """The ServiceAccount that the hook runs as, which you create in `argo.namespace`.
@@ -234,11 +236,14 @@ class Hooks(Part):
     """Hooks that run at the end of a run, also after a failure or a stop. A failed hook does not skip the others."""
 
     def of(self, phase: Phase) -> tuple[Hook, ...]:
-        found: tuple[Hook, ...] = getattr(self, phase.name.lower())
-        return found
+        hooks: tuple[Hook, ...] = getattr(self, phase.name.lower())
+        return hooks
 
     def each(self) -> Iterator[tuple[Phase, int, Hook]]:
-        return ((phase, number, hook) for phase in Phase for number, hook in enumerate(self.of(phase)))
+        """Yield every hook with its phase, and its index in that phase's list."""
+        for phase in Phase:
+            for number, hook in enumerate(self.of(phase)):
+                yield phase, number, hook
 
     def __bool__(self) -> bool:
         return any(map(self.of, Phase))

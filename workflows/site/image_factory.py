@@ -48,10 +48,10 @@ def sets_installer_image(patches: Iterable[str]) -> bool:
             documents = list(yaml.safe_load_all(patch))
         except yaml.YAMLError:  # reported where patches are validated
             continue
-        for value in documents:
-            found = value
+        for document in documents:
+            value = document
             for key in ("machine", "install", "image"):
-                found = found.get(key) if isinstance(found, dict) else None
-            if found:
+                value = value.get(key) if isinstance(value, dict) else None
+            if value:
                 return True
     return False

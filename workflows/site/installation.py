@@ -49,21 +49,21 @@ def _usable_deadline(text: str) -> str:
     return text
 
 
-def _known_backstop(given: object) -> object:
-    if not (isinstance(given, bool) or given in ("continue", "all")):
-        hint = "; remove the quotes" if given in ("true", "false") else ""
-        raise ValueError(f"seen {given!r}, expected false, true, continue or all{hint}")
-    return given
+def _known_backstop(value: object) -> object:
+    if not (isinstance(value, bool) or value in ("continue", "all")):
+        hint = "; remove the quotes" if value in ("true", "false") else ""
+        raise ValueError(f"seen {value!r}, expected false, true, continue or all{hint}")
+    return value
 
 
 Backstop = Annotated[bool | Literal["continue", "all"], BeforeValidator(_known_backstop)]
 
 
-def _no_url(given: object) -> object:
+def _no_url(value: object) -> object:
     """The error does not quote the value, which is likely to be the secret URL."""
-    if not (isinstance(given, str) and re.fullmatch(DNS_LABEL, given)):
+    if not (isinstance(value, str) and re.fullmatch(DNS_LABEL, value)):
         raise ValueError("expected the name of a Secret, like capi-rollout-ping; the URL goes under its key url")
-    return given
+    return value
 
 
 PingSecret = Annotated[Name, BeforeValidator(_no_url)]
@@ -169,7 +169,7 @@ class Events(Part):
     event_bus: Annotated[
         EventBus,
         BeforeValidator(
-            lambda given: {"name": given} if isinstance(given, str) else given, json_schema_input_type=Name | EventBus
+            lambda value: {"name": value} if isinstance(value, str) else value, json_schema_input_type=Name | EventBus
         ),
     ] = EventBus()
     """The EventBus. A plain name refers to an existing bus in `argo.namespace`."""

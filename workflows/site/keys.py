@@ -130,8 +130,11 @@ class SiteKeys(Part):
     @property
     def notify_secrets(self) -> tuple[str, ...]:
         """Names of the Secrets that hold the notification receivers' URLs."""
-        found = (self.notify, *(cluster.notify for cluster in self.clusters))
-        return tuple(dict.fromkeys(each.secret for each in found if each and each.receiver != Notify.NOBODY))
+        secrets = []
+        for notify in (self.notify, *(cluster.notify for cluster in self.clusters)):
+            if notify and notify.receiver != Notify.NOBODY:
+                secrets.append(notify.secret)
+        return tuple(dict.fromkeys(secrets))
 
     def notify_secret_of(self, cluster: Cluster) -> str | None:
         """Return the Secret of a cluster's receiver, or None if nobody is notified."""
@@ -174,28 +177,24 @@ class SiteKeys(Part):
         return cluster.control_plane_provider or self.control_plane_provider
 
     def adapter_of(self, cluster: Cluster) -> Adapter | None:
-        """Return the adapter for a cluster's configured control-plane provider, or None if the provider is `other`
-        (unsupported).
-        """
+        """Return the adapter of a cluster's control-plane provider, or None if the provider is `other`."""
         return registry.of_provider(self.provider_of(cluster))
 
     def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
-        """Return the adapter for each control-plane provider that the clusters in this namespace use, without
-        duplicates.
-        """
-        return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
+        """Return the distinct adapters of the clusters in this namespace."""
+        adapters = [self.adapter_of(cluster) for cluster in self.clusters_in(namespace)]
+        return tuple(dict.fromkeys(adapter for adapter in adapters if adapter))
 
     def service_account_of(self, cluster: Cluster) -> str | None:
-        """Return the control-plane provider's ServiceAccount, as NAMESPACE/NAME, if the gate works by blocking that
-        account's Machine deletions.
+        """Return the ServiceAccount whose deletions of Machines the gate holds, as NAMESPACE/NAME.
 
         Return None for providers that are gated another way or not at all.
         """
         adapter = self.adapter_of(cluster)
         if adapter is None or not isinstance(adapter.gate, DeleteGate):
             return None
-        given = cluster.control_plane_service_account or self.control_plane_service_account
-        return given or adapter.gate.service_account
+        configured = cluster.control_plane_service_account or self.control_plane_service_account
+        return configured or adapter.gate.service_account
 
     @property
     def has_trigger(self) -> bool:
@@ -213,7 +212,9 @@ class SiteKeys(Part):
 
     def infrastructure_in(self, namespace: str) -> tuple[Kind, ...]:
         """Kinds of infrastructure machines of the clusters in one namespace."""
-        kinds = (each.machine_kind for cluster in self.clusters_in(namespace) for each in cluster.infrastructure)
+        kinds = []
+        for cluster in self.clusters_in(namespace):
+            kinds += [provider.machine_kind for provider in cluster.infrastructure]
         return tuple(dict.fromkeys(kinds))
 
     def clusters_in(self, namespace: str) -> tuple[Cluster, ...]:

@@ -13,6 +13,7 @@ from pydantic import Field, PrivateAttr, ValidationError, model_validator
 from guards.shared.canary import parse_canary
 from guards.shared.hooks import Phase
 from guards.shared.text import described
+from workflows.site.added_hooks import changes
 from workflows.site.check_levels import checks_of, require_valid_checks
 from workflows.site.check_mistakes import lost_negations
 from workflows.site.checks import FOR_EXPORT
@@ -22,7 +23,7 @@ from workflows.site.config_file import SiteError as SiteError
 from workflows.site.config_file import listed_errors, read_document
 from workflows.site.enforce_only import require_enforce
 from workflows.site.forms import FORMS, require_unique
-from workflows.site.hook_levels import HookFiles, as_hook, changes, hooks_parameter, in_order, require_valid_hooks
+from workflows.site.hook_levels import HookFiles, as_hook, hooks_parameter, in_order, require_valid_hooks
 from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.patch_source import PatchSource, PatchSources
@@ -60,7 +61,7 @@ class Site(SiteKeys):
     _as_loaded: _AsLoaded = PrivateAttr(default_factory=_AsLoaded)
 
     @model_validator(mode="after")
-    def _some_and_no_twins(self) -> "Site":
+    def _is_consistent(self) -> "Site":
         if not self.clusters:
             raise ValueError("clusters: empty, expected at least one")
         require_unique("clusters", [f"{cluster.namespace}/{cluster.name}" for cluster in self.clusters])
@@ -120,21 +121,21 @@ class Site(SiteKeys):
         Raises:
             SiteError: The cluster or pool is unknown or not enforced, or a name is invalid or already defined.
         """
-        given = dict(zip(Phase, (before_rollout, before_machine, after_machine, after_rollout), strict=True))
+        by_phase = dict(zip(Phase, (before_rollout, before_machine, after_machine, after_rollout), strict=True))
         try:
-            if wrong := [each for each in given.values() if not isinstance(each, list | tuple)]:
-                raise ValueError(f"seen {described(wrong[0])}, expected a list of hooks")
+            for entries in by_phase.values():
+                if not isinstance(entries, list | tuple):
+                    raise ValueError(f"seen {described(entries)}, expected a list of hooks")
             if not isinstance(pool, str | None):
                 raise ValueError(f"pool is {described(pool)}, expected a name")
             hooks = Hooks.model_validate(
-                {phase.value: tuple(map(as_hook, entries)) for phase, entries in given.items()}
+                {phase.value: tuple(map(as_hook, entries)) for phase, entries in by_phase.items()}
             )
             site = self.model_copy(update=changes(self, hooks, cluster, pool))
             require_enforce(site)
             require_valid_hooks(site)
         except ValidationError as error:
-            found = (f"{'.'.join(map(str, each['loc']))}: {each['msg']}".removeprefix(": ") for each in error.errors())
-            raise SiteError(f"with_hooks: {'; '.join(found).replace('Value error, ', '')}") from error
+            raise SiteError(f"with_hooks: {_in_one_line(error)}") from error
         except ValueError as error:
             raise SiteError(f"with_hooks: {error}") from error
         return site
@@ -151,12 +152,14 @@ class Site(SiteKeys):
     @property
     def hook_accounts(self) -> tuple[str, ...]:
         """The distinct ServiceAccount names that hooks set in `serviceAccountName`."""
-        named = (hook.service_account_name for phase in Phase for hook in self.hooks_in(phase))
-        return tuple(dict.fromkeys(filter(None, named)))
+        accounts = []
+        for phase in Phase:
+            accounts += [hook.service_account_name for hook in self.hooks_in(phase) if hook.service_account_name]
+        return tuple(dict.fromkeys(accounts))
 
     @property
     def has_hooks(self) -> bool:
-        return any(hooks_parameter(self, each) for each in self.enforced)
+        return any(hooks_parameter(self, cluster) for cluster in self.enforced)
 
     @property
     def hook_files(self) -> HookFiles:
@@ -196,12 +199,15 @@ class Site(SiteKeys):
     @property
     def has_checks(self) -> bool:
         """Whether a health check applies to any enforced cluster."""
-        return any(checks_of(self, each) for each in self.enforced)
+        return any(checks_of(self, cluster) for cluster in self.enforced)
 
     @property
     def soaks(self) -> bool:
         """Whether a soak time applies to any enforced cluster."""
-        return any(each.soak for cluster in self.enforced for each in parse_canary(canary_of(self, cluster)).values())
+        for cluster in self.enforced:
+            if any(settings.soak for settings in parse_canary(canary_of(self, cluster)).values()):
+                return True
+        return False
 
     @property
     def suspends(self) -> bool:
@@ -210,10 +216,14 @@ class Site(SiteKeys):
         A run is suspended while it waits for an approval or a maintenance window. With `maxConcurrentClusters`, it is
         also suspended during other long waits, so that another cluster can roll out meanwhile.
         """
-        settings = (each for cluster in self.enforced for each in parse_canary(canary_of(self, cluster)).values())
-        windows = any(self.windows if each.windows is None else each.windows for each in self.enforced)
-        yields = bool(self.max_concurrent_clusters and self.enforced)
-        return windows or yields or any(each.after_first_machine or each.before_workers for each in settings)
+        for cluster in self.enforced:
+            windows = self.windows if cluster.windows is None else cluster.windows
+            if windows or self.max_concurrent_clusters:
+                return True
+            for settings in parse_canary(canary_of(self, cluster)).values():
+                if settings.after_first_machine or settings.before_workers:
+                    return True
+        return False
 
     @property
     def waits(self) -> bool:
@@ -226,8 +236,11 @@ class Site(SiteKeys):
 
     def parameters_of(self, namespace: str, name: str) -> dict[str, str]:
         """Return a cluster's default run parameters. An unlisted cluster gets the top-level ones."""
-        own = (self.own_parameters(cluster) for cluster in self.clusters_in(namespace) if cluster.name == name)
-        return self.windows_of_runs | self.parameters | next(own, {})
+        defaults = self.windows_of_runs | self.parameters
+        for cluster in self.clusters_in(namespace):
+            if cluster.name == name:
+                return defaults | self.own_parameters(cluster)
+        return defaults
 
     @property
     def windows_of_runs(self) -> dict[str, str]:
@@ -236,6 +249,15 @@ class Site(SiteKeys):
         Empty if it has none.
         """
         return {"windows": "; ".join(self.windows)} if self.windows else {}
+
+
+def _in_one_line(error: ValidationError) -> str:
+    messages = []
+    for detail in error.errors():
+        path = ".".join(map(str, detail["loc"]))
+        message = detail["msg"].replace("Value error, ", "")
+        messages.append(f"{path}: {message}" if path else message)
+    return "; ".join(messages)
 
 
 class SiteFile(Site):
@@ -257,16 +279,16 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False) -> Site:
     path = Path(path)
     if "\n" in str(path):
         raise SiteError("seen text with line breaks, expected the path of a config file")
-    found: list[str] = []
+    errors: list[str] = []
     sources = PatchSources()
-    root = written_out(read_document(path), path.parent, found, sources)
+    root = written_out(read_document(path), path.parent, errors, sources)
     try:
         site = SiteFile.model_validate(root.plain(), context=FOR_EXPORT if for_export else None)
     except ValidationError as error:
-        found += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
+        errors += mistakes(root, SiteFile, error, FORMS, dict.fromkeys(OF_THE_SITE, "parameters"))
     negations = list(lost_negations(root))
-    if found:
-        raise SiteError(listed_errors(path, negations + found))
+    if errors:
+        raise SiteError(listed_errors(path, negations + errors))
     site._export_error = listed_errors(path, negations) if negations else ""
     site._patch_sources = sources
     site._as_loaded = _AsLoaded(dict(site) | {"parameters": dict(site.parameters)})

@@ -46,11 +46,13 @@ def read_patch(entry: Node, folder: Path) -> PatchSource:
     keep_bom = keys[KEEP_BOM].value if KEEP_BOM in keys else False
     if keys.keys() - {KEEP_BOM} == {"file"} and isinstance(keep_bom, bool):
         path = folder / entry.text("file")
-        saved = read_text(path)
-        text = (BOM if keep_bom else "") + saved.removeprefix(BOM)
-        dropped = saved.startswith(BOM) and not keep_bom
+        content = read_text(path)
+        text = (BOM if keep_bom else "") + content.removeprefix(BOM)
+        dropped = content.startswith(BOM) and not keep_bom
         return PatchSource(text, entry.place, tuple(parse(text, str(path))), dropped_bom=dropped)
     if isinstance(entry.value, str):
-        found = parse(entry.value, entry.place.path, entry.place.line - (not entry.block))
-        return PatchSource(entry.value, entry.place, tuple(found))
+        # The text of a block scalar begins on the line after its `|`.
+        lines_before = entry.place.line if entry.block else entry.place.line - 1
+        documents = parse(entry.value, entry.place.path, lines_before)
+        return PatchSource(entry.value, entry.place, tuple(documents))
     return PatchSource(yamls.dump(entry.plain()), entry.place, (entry,), serialized=True)

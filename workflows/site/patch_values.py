@@ -35,22 +35,22 @@ class Respelled:
 
 
 def respelled(document: Node) -> Iterator[Respelled]:
-    """Yield the unquoted values in a Talos patch that would be written differently after parsing and re-serializing the
-    YAML, such as `off` becoming `false`.
-    """
+    """Yield the unquoted values of a patch that serializing would change, as it turns `off` into `false`."""
     if document.entries():
-        yield from _below(document, ())
+        yield from _respelled_values(document, ())
     for operation in document.items():
         if value := operation.at("value"):
-            keys = operation.text("path").split("/")
-            yield from _below(value, tuple(key for key in keys if key not in ("", "-") and not key.isdecimal()))
+            # In the path of a JSON6902 operation, a number or `-` is a position in a list.
+            segments = operation.text("path").split("/")
+            keys = tuple(key for key in segments if key not in ("", "-") and not key.isdecimal())
+            yield from _respelled_values(value, keys)
 
 
-def _below(node: Node, keys: tuple[str, ...]) -> Iterator[Respelled]:
+def _respelled_values(node: Node, keys: tuple[str, ...]) -> Iterator[Respelled]:
     for key, child in node.entries().items():
-        yield from _below(child, (*keys, key))
+        yield from _respelled_values(child, (*keys, key))
     for child in node.items():
-        yield from _below(child, keys)
+        yield from _respelled_values(child, keys)
     if node.typed and not _spelling_is_irrelevant(keys):
         serialized = yamls.dump(node.value).splitlines()[0]
         if serialized != node.typed:
@@ -58,5 +58,6 @@ def _below(node: Node, keys: tuple[str, ...]) -> Iterator[Respelled]:
 
 
 def _spelling_is_irrelevant(keys: tuple[str, ...]) -> bool:
-    parent, key = ("", "", *keys)[-2:]
+    key = keys[-1] if keys else ""
+    parent = keys[-2] if len(keys) > 1 else ""
     return bool(NOT_TEXT.fullmatch(key)) and not TEXT_MAPS.fullmatch(parent)

@@ -20,22 +20,22 @@ def written_out(root: Node, folder: Path, mistakes: list[str], sources: PatchSou
     Patch files are looked up relative to `folder`. Each invalid patch is reported once in `mistakes`. The patches in
     their original form are added to `sources`.
     """
-    defaults, patches = root.entries("defaults"), _Patches(folder, mistakes)
+    defaults = root.entries("defaults")
+    patches = _Patches(folder, mistakes)
     by_pool = sources.by_pool if sources else {}
 
-    def completed(cluster: Node, pool: Node) -> Node:
+    def expand_pool(cluster: Node, pool: Node) -> Node:
         pool = _with_defaults(pool, defaults)
         key = cluster.text("namespace") or "default", cluster.text("name"), pool.text("name")
         return patches.as_text(pool, by_pool.setdefault(key, []))
 
-    def with_pools(cluster: Node) -> Node:
+    def expand_cluster(cluster: Node) -> Node:
         for path in POOLS:
-            cluster = _changed(cluster, path, partial(completed, cluster))
+            cluster = _apply_at(cluster, path, partial(expand_pool, cluster))
         return cluster
 
-    return _changed(
-        _changed(root, ("defaults",), lambda pool: patches.as_text(pool, [])), ("clusters", "*"), with_pools
-    )
+    root = _apply_at(root, ("defaults",), lambda pool: patches.as_text(pool, []))
+    return _apply_at(root, ("clusters", "*"), expand_cluster)
 
 
 def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
@@ -45,14 +45,14 @@ def _with_defaults(pool: Node, defaults: dict[str, Node]) -> Node:
     """
     if not isinstance(pool.value, dict):
         return pool
-    own = pool.value
-    patches = own.get(PATCHES)
+    values = pool.value
+    patches = values.get(PATCHES)
     if patches and PATCHES in defaults and isinstance(patches.value, list):
-        own = own | {PATCHES: Node(defaults[PATCHES].items() + patches.items(), patches.place)}
-    return Node(defaults | own, pool.place)
+        values = values | {PATCHES: Node(defaults[PATCHES].items() + patches.items(), patches.place)}
+    return Node(defaults | values, pool.place)
 
 
-def _changed(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) -> Node:
+def _apply_at(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) -> Node:
     """Return a copy with `change` applied at `path`, where `*` means every list item.
 
     A missing path changes nothing.
@@ -61,9 +61,9 @@ def _changed(node: Node, path: tuple[str, ...], change: Callable[[Node], Node]) 
         return change(node)
     key, *rest = path
     if key == "*" and isinstance(node.value, list):
-        return Node([_changed(item, tuple(rest), change) for item in node.value], node.place)
+        return Node([_apply_at(item, tuple(rest), change) for item in node.value], node.place)
     if isinstance(node.value, dict) and key in node.value:
-        return Node(node.value | {key: _changed(node.value[key], tuple(rest), change)}, node.place)
+        return Node(node.value | {key: _apply_at(node.value[key], tuple(rest), change)}, node.place)
     return node
 
 
@@ -71,28 +71,26 @@ class _Patches:
     """A reader that parses and validates each patch once, however many pools share it."""
 
     def __init__(self, folder: Path, mistakes: list[str]) -> None:
-        self._folder, self._mistakes = folder, mistakes
-        self._read: dict[tuple[int, str], PatchSource] = {}
+        self._folder = folder
+        self._mistakes = mistakes
+        self._cache: dict[tuple[int, str], PatchSource] = {}
 
     def as_text(self, pool: Node, sources: list[PatchSource]) -> Node:
-        """Return a pool's YAML from the config file, with its versions converted to strings and each Talos patch
-        inlined as text.
-
-        The patches are also appended to `sources`.
-        """
+        """Return the pool with its versions and its patches as text. Append the patches to `sources`."""
 
         def text(entry: Node) -> Node:
-            key = id(entry), pool.text("talosVersion")
-            if key not in self._read:
-                self._read[key] = self._checked(entry, key[1])
-            sources.append(self._read[key])
-            return Node(self._read[key].text, entry.place)
+            talos_version = pool.text("talosVersion")
+            key = id(entry), talos_version
+            if key not in self._cache:
+                self._cache[key] = self._read_and_validate(entry, talos_version)
+            sources.append(self._cache[key])
+            return Node(self._cache[key].text, entry.place)
 
         for name in ("version", "talosVersion"):  # report 1.10 as lacking its v, not as a number
-            pool = _changed(pool, (name,), lambda node: Node(node.typed, node.place) if node.typed else node)
-        return _changed(pool, (PATCHES, "*"), text)
+            pool = _apply_at(pool, (name,), lambda node: Node(node.typed, node.place) if node.typed else node)
+        return _apply_at(pool, (PATCHES, "*"), text)
 
-    def _checked(self, entry: Node, talos_version: str) -> PatchSource:
+    def _read_and_validate(self, entry: Node, talos_version: str) -> PatchSource:
         source = PatchSource("", entry.place, ())
         try:
             source = read_patch(entry, self._folder)
@@ -112,5 +110,6 @@ class _Patches:
         return source
 
     def _report(self, place: Place, text: str) -> None:
-        if (line := f"{place.path}:{place.line}: {text}") not in self._mistakes:
+        line = f"{place.path}:{place.line}: {text}"
+        if line not in self._mistakes:
             self._mistakes.append(line)

@@ -50,26 +50,28 @@ class Storage(Part):
 
     @model_validator(mode="before")
     @classmethod
-    def _says_what_happens_to_disks(cls, given: Any) -> Any:
-        if isinstance(given, dict) and "kind" not in given and given.keys() & {"driver", "storageClass"}:
+    def _says_what_happens_to_disks(cls, entry: Any) -> Any:
+        if isinstance(entry, dict) and "kind" not in entry and entry.keys() & {"driver", "storageClass"}:
             raise ValueError("a line with driver or storageClass belongs under volumes (docs/storage.md)")
-        if isinstance(given, dict) and "disks" not in given:
+        if isinstance(entry, dict) and "disks" not in entry:
             raise ValueError(f"disks is missing and has no default; expected {FORMS[DISKS]} (docs/storage.md)")
-        return given
+        return entry
 
     def spec(self) -> Entry:
-        kind, seconds = StorageKind(self.kind), int(parse_duration(self.grace).total_seconds())
+        kind = StorageKind(self.kind)
+        seconds = int(parse_duration(self.grace).total_seconds())
         return Entry(kind, Disks(self.disks), self.namespace or NAMESPACES[kind], seconds)
 
 
-def _no_twins(listed: tuple[Storage, ...]) -> tuple[Storage, ...]:
-    names = [each.spec().name for each in listed]
-    if twin := next((each for each in listed if names.count(each.spec().name) > 1), None):
-        raise ValueError(f"{twin.kind} is listed more than once for the same namespace; keep one entry")
-    return listed
+def _no_duplicates(entries: tuple[Storage, ...]) -> tuple[Storage, ...]:
+    names = [entry.spec().name for entry in entries]
+    for entry in entries:
+        if names.count(entry.spec().name) > 1:
+            raise ValueError(f"{entry.kind} is listed more than once for the same namespace; keep one entry")
+    return entries
 
 
-StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_no_twins)]
+StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_no_duplicates)]
 ClusterStorageList = Annotated[
     StorageList, BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Storage, ...] | None)
 ]

@@ -24,8 +24,11 @@ class StorageHook(Hook):
 
 def entries_of(site: SiteKeys, cluster: Cluster) -> tuple[Entry, ...]:
     """Return a cluster's storage systems: the top-level ones, replaced or extended by its own. Empty in watch mode."""
-    entries = (each.spec() for each in (*site.storage, *cluster.storage))
-    return tuple({entry.name: entry for entry in entries}.values()) if site.enforces(cluster) else ()
+    if not site.enforces(cluster):
+        return ()
+    entries = [storage.spec() for storage in (*site.storage, *cluster.storage)]
+    by_name = {entry.name: entry for entry in entries}
+    return tuple(by_name.values())
 
 
 def require_no_overlap(site: SiteKeys) -> None:
@@ -33,11 +36,12 @@ def require_no_overlap(site: SiteKeys) -> None:
     for cluster in site.clusters:
         entries = entries_of(site, cluster)
         everywhere = {entry.kind for entry in entries if not entry.namespace}
-        if twin := next((entry for entry in entries if entry.namespace and entry.kind in everywhere), None):
-            raise ValueError(
-                f"cluster {cluster.name}: storage lists {twin.kind} for all namespaces and for {twin.namespace}; "
-                "give each entry a namespace, or keep one"
-            )
+        for entry in entries:
+            if entry.namespace and entry.kind in everywhere:
+                raise ValueError(
+                    f"cluster {cluster.name}: storage lists {entry.kind} for all namespaces and for {entry.namespace}; "
+                    "give each entry a namespace, or keep one"
+                )
 
 
 def checks_in(entry: Entry) -> tuple[Check, ...]:
@@ -61,7 +65,10 @@ def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
 
 
 def storage_waivers(site: SiteKeys, cluster: Cluster) -> tuple[str, ...]:
-    return tuple(waiver for entry in entries_of(site, cluster) for waiver in profile_of(entry).waivers)
+    waivers: list[str] = []
+    for entry in entries_of(site, cluster):
+        waivers += profile_of(entry).waivers
+    return tuple(waivers)
 
 
 def storage_steps(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
@@ -71,8 +78,11 @@ def storage_steps(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
 
 def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
     """Yield the storage steps of all clusters in one phase."""
+    all_entries: list[Entry] = []
+    for cluster in site.clusters:
+        all_entries += entries_of(site, cluster)
     by_name: dict[str, set[Entry]] = {}
-    for entry in dict.fromkeys(entry for cluster in site.clusters for entry in entries_of(site, cluster)):
+    for entry in dict.fromkeys(all_entries):
         if phase in profile_of(entry).steps:
             by_name.setdefault(entry.name, set()).add(entry)
     for name, entries in by_name.items():
@@ -82,6 +92,6 @@ def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
             container=HookContainer(image=site.image.reference),
             timeout=f"{max(patience(entry, phase) for entry in entries) + TIME_TO_END}s",
             kind=next(iter(entries)).kind,
-            changes=any(each.steps[phase].changes for each in profiles),
-            later_changes=any(each.changes_anything and not each.steps[phase].changes for each in profiles),
+            changes=any(profile.steps[phase].changes for profile in profiles),
+            later_changes=any(profile.changes_anything and not profile.steps[phase].changes for profile in profiles),
         )

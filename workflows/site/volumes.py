@@ -39,7 +39,7 @@ class Volumes(Part):
         return Declaration(self.driver, self.storage_class, Data(self.data) if self.data else None, self.check)
 
 
-def _no_twins(lines: tuple[Volumes, ...]) -> tuple[Volumes, ...]:
+def _no_duplicates(lines: tuple[Volumes, ...]) -> tuple[Volumes, ...]:
     selectors = set()
     for line in lines:
         if (line.driver, line.storage_class) in selectors:
@@ -51,6 +51,6 @@ def _no_twins(lines: tuple[Volumes, ...]) -> tuple[Volumes, ...]:
 VolumesList = Annotated[
     tuple[Volumes, ...],
     Field(strict=False),
-    AfterValidator(_no_twins),
+    AfterValidator(_no_duplicates),
     BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Volumes, ...] | None),
 ]

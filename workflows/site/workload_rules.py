@@ -18,13 +18,13 @@ def _no_wildcard(text: str) -> str:
     return text
 
 
-def _group(text: str) -> str:
+def _valid_group(text: str) -> str:
     if _no_wildcard(text) and not re.fullmatch(OBJECT_NAME, text):
         raise ValueError(f'seen {text!r}, expected an API group like apps, without a version, or "" for the core group')
     return text
 
 
-def _resource(text: str) -> str:
+def _valid_resource(text: str) -> str:
     parts = _no_wildcard(text).split("/")
     if any(re.fullmatch(r"secrets?|token(s|requests?|reviews?)?", part.lower().partition(".")[0]) for part in parts):
         raise ValueError(f"{text} is refused: Secrets and tokens give the rights of other accounts. {_OWN_KUBECONFIG}")
@@ -33,7 +33,7 @@ def _resource(text: str) -> str:
     return text
 
 
-def _verb(text: str) -> str:
+def _valid_verb(text: str) -> str:
     if _no_wildcard(text).lower().startswith(("bind", "escalate", "impersonate")):
         raise ValueError(f"{text} is refused: it gives the rights of other accounts. {_OWN_KUBECONFIG}")
     if not re.fullmatch(r"[a-z]+", text):
@@ -41,19 +41,19 @@ def _verb(text: str) -> str:
     return text
 
 
-def _name(text: str) -> str:
+def _valid_name(text: str) -> str:
     if not text:
         raise ValueError("empty, expected the name of an object")
     return _no_wildcard(text)
 
 
-def _some(listed: tuple[str, ...]) -> tuple[str, ...]:
-    if not listed:
+def _not_empty(values: tuple[str, ...]) -> tuple[str, ...]:
+    if not values:
         raise ValueError("empty, expected at least one")
-    return listed
+    return values
 
 
-_Some = Field(strict=False), AfterValidator(_some)
+_NOT_EMPTY = Field(strict=False), AfterValidator(_not_empty)
 
 
 class WorkloadRule(Part):
@@ -61,13 +61,13 @@ class WorkloadRule(Part):
     refused.
     """
 
-    api_groups: Annotated[tuple[Annotated[str, AfterValidator(_group)], ...], *_Some]
+    api_groups: Annotated[tuple[Annotated[str, AfterValidator(_valid_group)], ...], *_NOT_EMPTY]
     """API groups, with `""` for the core group."""
-    resources: Annotated[tuple[Annotated[str, AfterValidator(_resource)], ...], *_Some]
+    resources: Annotated[tuple[Annotated[str, AfterValidator(_valid_resource)], ...], *_NOT_EMPTY]
     """Plural resource names, such as `pods` or `deployments/scale`."""
-    verbs: Annotated[tuple[Annotated[str, AfterValidator(_verb)], ...], *_Some]
+    verbs: Annotated[tuple[Annotated[str, AfterValidator(_valid_verb)], ...], *_NOT_EMPTY]
     """Verbs, such as `get` or `patch`."""
-    resource_names: tuple[Annotated[str, AfterValidator(_name)], ...] = Field(default=(), strict=False)
+    resource_names: tuple[Annotated[str, AfterValidator(_valid_name)], ...] = Field(default=(), strict=False)
     """Names of the only objects that the rule applies to."""
     namespace: Name | None = None
     """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""

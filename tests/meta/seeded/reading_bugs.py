@@ -74,7 +74,7 @@ BUGS = (
     Bug("secrets-granted", ACCESS, ' or kind == "Secret"', "", NO_KIND + "config_fails_to_load_if_its_infrastructure_setting_names_an_unrelated_api_group_or_kind"),
     Bug("template-of-others", "workflows/site/clusters.py", 'if self.templates != f"{self.machines}Template":', "if False:",
         "tests/workflows/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
-    Bug("first-kind-granted", SITE, "for each in cluster.infrastructure)", "for each in cluster.infrastructure[:1])",
+    Bug("first-kind-granted", SITE, "for provider in cluster.infrastructure]", "for provider in cluster.infrastructure[:1]]",
         "tests/workflows/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),
     Bug("every-lease", ACCESS, "LEASE_NAMED, leases),", "LEASE_NAMED),",
         "tests/workflows/manifests/test_rbac.py::test_lease_get_and_update_are_limited_to_configured_cluster_names"),

@@ -1,0 +1,50 @@
+"""Where `Site.with_hooks` adds its hooks: at the top level, to a cluster or to a pool."""
+
+from typing import Any
+
+from guards.parameters import Scope
+from guards.shared.text import described
+from workflows.site.clusters import Cluster, ControlPlane, Pool, listed_pools
+from workflows.site.hooks import Hooks
+from workflows.site.keys import SiteKeys
+
+
+def changes(site: SiteKeys, hooks: Hooks, cluster: str | None, pool: str | None) -> dict[str, Any]:
+    """Return the new values of the config (`Site`) fields that change when `hooks` are added.
+
+    The hooks are appended to the given pool or cluster, or to the top level if neither is given. Raises ValueError.
+    """
+    if cluster is None and pool is None:
+        return {"hooks": site.hooks + hooks}
+    target = _find_cluster(site, cluster)
+    if pool == Scope.CONTROL_PLANE and not (target.control_plane or site.adapter_of(target)):
+        raise ValueError(f"cluster {target.name} has controlPlaneProvider: other, so only its workers have hooks")
+    changed = Cluster.model_validate(dict(target) | _cluster_changes(target, hooks, pool))
+    return {"clusters": tuple(changed if entry is target else entry for entry in site.clusters)}
+
+
+def _find_cluster(site: SiteKeys, name: str | None) -> Cluster:
+    """Return the cluster with this NAME or NAMESPACE/NAME, or without a name the only one."""
+    clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
+    matches = [cluster for full_name, cluster in clusters.items() if name in (None, cluster.name, full_name)]
+    if len(matches) != 1:
+        raise ValueError(f"cluster is {described(name)}, expected one of {', '.join(clusters)}")
+    return matches[0]
+
+
+def _cluster_changes(cluster: Cluster, hooks: Hooks, name: str | None) -> dict[str, Any]:
+    def with_hooks(pool: Pool) -> Pool:
+        return pool.model_copy(update={"hooks": pool.hooks + hooks})
+
+    if name is None:
+        return {"hooks": cluster.hooks + hooks}
+    if any(pool.name == name for pool in cluster.workers):
+        return {"workers": tuple(with_hooks(pool) if pool.name == name else pool for pool in cluster.workers)}
+    control_plane = cluster.control_plane or ControlPlane(name=str(Scope.CONTROL_PLANE))  # only an overlay needs more
+    if name in (Scope.CONTROL_PLANE, control_plane.name):
+        return {"control_plane": with_hooks(control_plane)}
+    known = ", ".join(listed.pool.name for listed in listed_pools(cluster)) or "none"
+    raise ValueError(
+        f"cluster {cluster.name} lists no pool {described(name)}; its pools: {known}. "
+        f"Add a MachineDeployment to its `workers` as {{name: {name}}}; the control plane is {Scope.CONTROL_PLANE}"
+    )
