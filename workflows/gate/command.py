@@ -147,7 +147,7 @@ def approve(
     """
     from guards.shared.text import printable
     from workflows.gate import approval
-    from workflows.live.insight import whole
+    from workflows.live.insight import subject_and_cause
     from workflows.terminal.person import whoami
 
     target = which.target()
@@ -157,7 +157,7 @@ def approve(
     lines = []
     for wait in situation.poll.run_state.waits:
         if wait.rule == "approval" and wait.key == request.key:
-            lines.append(printable(whole(wait.finding), 2_000))
+            lines.append(printable(subject_and_cause(wait.finding), 2_000))
             break
     lines.append(f"approved spec {request.spec}; the run continues")
     _print(lines)

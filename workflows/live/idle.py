@@ -20,12 +20,12 @@ from guards.shared.remedies import Purpose, Remedy, Risk, inspection, rerun, saf
 from guards.shared.rules import traits
 from guards.shared.text import printable
 from workflows.live.gate import Admission, admission, is_gated
-from workflows.live.insight import Insight, Level, notice, ours, whole
+from workflows.live.insight import Insight, Level, cluster_command, notice, subject_and_cause
 from workflows.live.last_failure import Failure, can_submit, last_failure
 from workflows.live.left_open import (
     left_open,
 )
-from workflows.live.next_run import about_runs, next_refusals, submit_command, unacknowledged
+from workflows.live.next_run import next_refusals, runs_command, submit_command, unacknowledged
 from workflows.live.replacements import replacements_of
 from workflows.live.situation import Situation
 
@@ -53,13 +53,13 @@ def deadlocked(situation: Situation) -> Iterator[Insight]:
     for wait in reported:
         offers += wait.remedies
     if not offers:
-        offers.append(inspection("look for the cause", ours("status", poll.snapshot)))
+        offers.append(inspection("look for the cause", cluster_command("status", poll.snapshot)))
     yield Insight(
         level=Level.WARNING,
         rule="deadlock",
         what=f"The rollout is deadlocked: {reason}",
         impact="Waiting does not end this. To list the remedies:",
-        commands=(about_runs("explain", situation),),
+        commands=(runs_command("explain", situation),),
         headline=f"The rollout is deadlocked{_unavailable_clause(poll) or ' and needs an operator'}",
         remedies=tuple(offers),
         avoid=("Do not wait for it to end by itself.",),
@@ -147,10 +147,10 @@ def _consequence(situation: Situation, failure: Failure) -> str:
 
 def _diagnosis_command(situation: Situation, failure: Failure) -> str:
     if failure.needs_commit:
-        return about_runs("plan", situation)
+        return runs_command("plan", situation)
     if failure.exit in (Exit.FORBIDDEN, Exit.CONTRACT):
         return DOCTOR
-    return f"argo logs -n {situation.namespace} {failure.run}" if situation.run else about_runs("runs", situation)
+    return f"argo logs -n {situation.namespace} {failure.run}" if situation.run else runs_command("runs", situation)
 
 
 def _failure_remedies(situation: Situation, failure: Failure) -> tuple[Remedy, ...]:
@@ -203,16 +203,16 @@ def _refusal(situation: Situation, finding: Finding) -> Insight:
     if finding.rule == "paused":
         return notice(Level.WARNING, finding, impact="No machine is replaced.", avoid=avoid)
     if finding.rule != "budget-left":
-        headline = traits(finding.rule).headline or f"A run cannot start: {whole(finding)}"
+        headline = traits(finding.rule).headline or f"A run cannot start: {subject_and_cause(finding)}"
         return notice(Level.WARNING, finding, impact=impact, headline=headline, avoid=avoid)
     return notice(
         Level.WARNING,
         finding,
-        what=whole(finding),
+        what=subject_and_cause(finding),
         impact=f"{impact} To list the remedies:",
-        commands=(about_runs("explain", situation),),
+        commands=(runs_command("explain", situation),),
         headline="A run cannot start while a failed machine uses up the budget",
-        details=(whole(finding.brief),),  # the lines about the machines give their conditions
+        details=(subject_and_cause(finding.brief),),  # the lines about the machines give their conditions
         avoid=avoid,
     )
 

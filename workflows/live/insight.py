@@ -104,7 +104,7 @@ _REMEDIES = TypeAdapter(tuple[Remedy, ...])
 def notice(level: Level, finding: Finding, **overrides: Any) -> Insight:
     """Return the notice for a finding. Its text refers to the commands, which `status` prints below it."""
     message, commands = sentences.referring(finding)
-    cause = f"{finding.machine} {finding.text}" if finding.machine else whole(finding)
+    cause = f"{finding.machine} {finding.text}" if finding.machine else subject_and_cause(finding)
     fields = {"what": message, "commands": commands, "headline": cause, "details": tuple(clauses(cause)), **overrides}
     fields |= {"cause": cause, "key": f"{finding.subject} {finding.key}", "routine": finding.key == ROUTINE}
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
@@ -114,12 +114,12 @@ def worst_first(insights: Iterable[Insight]) -> tuple[Insight, ...]:
     return tuple(sorted(insights, key=lambda insight: list(Level).index(insight.level)))
 
 
-def ours(verb: str, snapshot: Snapshot, *flags: str) -> str:
+def cluster_command(verb: str, snapshot: Snapshot, *flags: str) -> str:
     """Return a CLI command line that selects this Cluster explicitly, so that it works without a config file."""
     cluster = snapshot.cluster
     return cli_hint(verb, cluster.name, "" if cluster.namespace == "default" else cluster.namespace, *flags)
 
 
-def whole(finding: Finding) -> str:
+def subject_and_cause(finding: Finding) -> str:
     """Return the finding's subject and cause."""
     return ": ".join(filter(None, (finding.subject, finding.text)))

@@ -17,7 +17,7 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import Remedy, inspection
 from workflows.live.hosts import awaits_a_freed_host, state_of
 from workflows.live.insight import Insight, Level, notice
-from workflows.live.next_run import about_runs, unacknowledged
+from workflows.live.next_run import runs_command, unacknowledged
 from workflows.live.progress import Delay, Phase, delay, phase, since, usual_time
 from workflows.live.situation import Situation
 from workflows.live.stopped import stopped_rollout
@@ -48,7 +48,7 @@ def last_copies(situation: Situation) -> Iterator[Insight]:
             rule="repair",
             what=f"{are(down)} down, and may hold the last copy of some data",
             impact="No run removes such a machine unless you name it.",
-            commands=(about_runs("explain", situation),),
+            commands=(runs_command("explain", situation),),
             remedies=remedies(situation.poll),
         )
 
@@ -88,7 +88,7 @@ def _delay_notice(situation: Situation, machine: Machine, lateness: Delay, usual
     check = inspection(f"check {machine.name}", describe_machines(poll, machine))
     commands = check.commands
     if offers:  # only `explain` says under which conditions they apply
-        commands = (check.command, about_runs("explain", situation))
+        commands = (check.command, runs_command("explain", situation))
     reason = waits_for(machine)
     return Insight(
         level=Level.WARNING,

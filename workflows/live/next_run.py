@@ -9,15 +9,15 @@ from guards.core.rollout.rules.outlook import next_scope, scopes_with_work
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
-from workflows.live.insight import ours
+from workflows.live.insight import cluster_command
 from workflows.live.situation import Situation
 from workflows.terminal.options import ARGO_NAMESPACE
 
 
-def about_runs(verb: str, situation: Situation, *flags: str) -> str:
+def runs_command(verb: str, situation: Situation, *flags: str) -> str:
     """Return a CLI command that finds this Cluster's runs without a config file."""
     namespace = f"-n {situation.namespace}" if situation.namespace != ARGO_NAMESPACE else ""
-    return ours(verb, situation.poll.snapshot, namespace, *flags)
+    return cluster_command(verb, situation.poll.snapshot, namespace, *flags)
 
 
 def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
@@ -26,7 +26,7 @@ def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
         flags.append(f"--scope {scope}")
     if unacknowledged(situation):
         flags.append("--acknowledge")
-    return about_runs("submit", situation, *flags, "--watch")
+    return runs_command("submit", situation, *flags, "--watch")
 
 
 def continue_command(situation: Situation) -> str:

@@ -17,7 +17,7 @@ from workflows.live.gate import is_gated
 from workflows.live.hosts import freed_hosts
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
-from workflows.live.next_run import about_runs, continue_command, unacknowledged
+from workflows.live.next_run import continue_command, runs_command, unacknowledged
 from workflows.live.replacements import replacements_of
 from workflows.live.situation import Situation
 
@@ -99,7 +99,7 @@ def ways_on(situation: Situation) -> tuple[Remedy, ...]:
     offers = offered_repair_runs(situation.poll) if is_gated(situation.poll.snapshot) else []
     repairs = [repair for repair in offers if not repair.is_last_resort]
     if can_finish(situation):
-        return *repairs, safe(FINISH, about_runs("stop", situation, "--after-machine")), whole_rollout
+        return *repairs, safe(FINISH, runs_command("stop", situation, "--after-machine")), whole_rollout
     return *repairs, whole_rollout
 
 

@@ -7,7 +7,7 @@ from guards.kube.fields import instant
 from guards.shared.remedies import Remedy, inspection
 from guards.shared.text import printable
 from workflows.live.insight import Insight, Level
-from workflows.live.next_run import about_runs
+from workflows.live.next_run import runs_command
 from workflows.live.situation import Situation
 
 ENDING = "ending"
@@ -20,7 +20,7 @@ def unsupervised(situation: Situation) -> Iterator[Insight]:
     run = situation.live
     if run is None or run.shutdown:  # a stop also ends the pod, but is no accident
         return
-    watch = about_runs("watch", situation)
+    watch = runs_command("watch", situation)
     if run.failed_step:
         headline = f"Run {run.name} is ending, because its step {run.failed_step.name} has failed"
         impact = "It permits no further removal. Hooks that are running finish first."

@@ -45,7 +45,7 @@ def brake(which: Which, yes: Yes = False) -> None:
     """
     from guards.core.rollout.rules.pause_commands import is_rolling, unbraked
     from workflows.live.gate import exempt_deployments
-    from workflows.live.insight import ours
+    from workflows.live.insight import cluster_command
     from workflows.pause import pause
 
     target = which.target()
@@ -69,9 +69,9 @@ def brake(which: Which, yes: Yes = False) -> None:
         ask("\n".join(lines), yes)
         failures = pause.pull(client, snapshot, pools, typer.echo)
     if failures:
-        advice = f"Machines may still be replaced. Next: {ours('brake', snapshot)}"
+        advice = f"Machines may still be replaced. Next: {cluster_command('brake', snapshot)}"
         raise Problem(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
-    typer.echo(f"Paused. No replacement is created until you run:\n  {as_typed(ours('release', snapshot))}")
+    typer.echo(f"Paused. No replacement is created until you run:\n  {as_typed(cluster_command('release', snapshot))}")
 
 
 @reported

@@ -8,7 +8,7 @@ from guards.core.rollout.rules.pause_commands import is_held, is_rolling, moving
 from guards.exits import Exit
 from guards.parameters import BudgetScope, Scope
 from workflows.live.gate import active_overrides, is_gated
-from workflows.live.insight import ours
+from workflows.live.insight import cluster_command
 from workflows.terminal.console import Problem
 
 
@@ -31,7 +31,7 @@ def selected(snapshot: Snapshot, names: Sequence[str]) -> tuple[Pool, ...]:
 def command(snapshot: Snapshot, pool: Pool) -> str:
     """Return the `capi-rollout release` command that unpauses only this pool."""
     unique = sum(other.name == pool.name for other in snapshot.pools) == 1
-    return f"{ours('release', snapshot)} --pool {pool.name if unique else _qualified_name(pool)}"
+    return f"{cluster_command('release', snapshot)} --pool {pool.name if unique else _qualified_name(pool)}"
 
 
 def _qualified_name(pool: Pool) -> str:

@@ -10,7 +10,7 @@ from guards.parameters import Scope
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from workflows.live.edit import edit
 from workflows.live.gate import is_gated
-from workflows.live.next_run import about_runs, unacknowledged
+from workflows.live.next_run import runs_command, unacknowledged
 from workflows.live.run import Run
 from workflows.live.situation import Situation
 from workflows.live.stopped import finishing_prefix, knows_stops, to_finish
@@ -53,7 +53,7 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
         name = _start_a_run(cluster, situation)
     lines += [
         f"{name} finishes the current machine, and takes no other. To follow it:",
-        f"  {about_runs('watch', situation)}",
+        f"  {runs_command('watch', situation)}",
     ]
     return [*lines, *after_stop(situation)]
 
@@ -76,7 +76,7 @@ def _can_stop_after_machine(situation: Situation, run: Run | None) -> bool:
 
 def _refusal(situation: Situation, reason: str) -> Problem:
     cluster = situation.poll.snapshot.cluster.name
-    command = about_runs("stop" if situation.live and not situation.live.shutdown else "explain", situation)
+    command = runs_command("stop" if situation.live and not situation.live.shutdown else "explain", situation)
     return Problem(
         Exit.REFUSED, f"{cluster} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
     )

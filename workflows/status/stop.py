@@ -19,8 +19,8 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.shared.text import printable
 from workflows.live.edit import edit
 from workflows.live.gate import active_overrides, is_gated
-from workflows.live.insight import ours
-from workflows.live.next_run import about_runs, continue_command
+from workflows.live.insight import cluster_command
+from workflows.live.next_run import continue_command, runs_command
 from workflows.live.run import Run
 from workflows.live.situation import Situation
 from workflows.live.stopped import can_finish, left_undone, to_finish
@@ -38,7 +38,7 @@ def stop_now(cluster: ManagementCluster, situation: Situation) -> list[str]:
     if undone := left_undone(situation):
         lines += ["Left undone:", *(f"  - {printable(step, 500)}" for step in undone)]
     if can_finish(situation) and not situation.queued_by_people:
-        lines += [f"To {FINISH}:", f"  {about_runs('stop', situation, '--after-machine')}"]
+        lines += [f"To {FINISH}:", f"  {runs_command('stop', situation, '--after-machine')}"]
     return [*lines, *after_stop(situation)]
 
 
@@ -117,7 +117,7 @@ def after_stop(situation: Situation) -> Iterator[str]:
 
 def _what_the_gate_admits(situation: Situation) -> Iterator[str]:
     snapshot = situation.poll.snapshot
-    close = f"  {ours('gate close', snapshot)}"
+    close = f"  {cluster_command('gate close', snapshot)}"
     is_held = any(not turn.pool.exempt for turn in plan(situation.poll))
     needs_closing = any(only_a_run_closes(situation.poll, record) for record in to_finish(situation))
     if active_overrides(snapshot):

@@ -33,7 +33,7 @@ def followed(  # noqa: PLR0913 - the options of two commands
     """
     from guards.core.undone import with_undone
     from workflows.live.hook_log import hook_log
-    from workflows.live.next_run import about_runs
+    from workflows.live.next_run import runs_command
     from workflows.live.stopped import left_undone, ways_on
     from workflows.status.ending import ending
     from workflows.status.follow import follow
@@ -52,7 +52,7 @@ def followed(  # noqa: PLR0913 - the options of two commands
         result = follow(reader, show, timeout, after_poll, lambda: say(NO_ACTIVE_RUN))
     if last is None:
         return result, []
-    explain = about_runs("explain", last)
+    explain = runs_command("explain", last)
     if result.is_stop:
         stop = with_undone(result, left_undone(last), ways_on(last))
         return result, ending(stop, None, explain)

@@ -19,7 +19,7 @@ from tests.support.status.ended import ended
 from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world
 from workflows.live.document import document, in_order_of_age
-from workflows.live.insight import ours
+from workflows.live.insight import cluster_command
 from workflows.live.screen import screen
 from workflows.live.situation import Situation
 from workflows.status.explain import explanation
@@ -173,4 +173,4 @@ def test_kubernetes_versions_are_listed_in_numeric_order_without_duplicates() ->
 def test_suggested_command_includes_non_default_cluster_namespace() -> None:
     seen = reader(world("converged")).poll().poll.snapshot
     elsewhere = replace(seen, cluster=replace(seen.cluster, namespace="fleet"))
-    assert ours("release", elsewhere) == "capi-rollout release --cluster homelab --cluster-namespace fleet"
+    assert cluster_command("release", elsewhere) == "capi-rollout release --cluster homelab --cluster-namespace fleet"
