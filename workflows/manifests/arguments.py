@@ -21,14 +21,17 @@ def _argument(knob: ParameterSpec, site: Site) -> Parameter:
     submitter gives a value. Leaving out both `value` and `valueFrom` would not work: `argo lint` and Argo Server would
     reject the template's `onExit`.
     """
-    value, meaning, choices = default_of(site, knob), knob.help, knob.choices
+    value = default_of(site, knob)
+    meaning = knob.help
+    choices = knob.choices
     if differs(site, knob):
-        value, meaning = "", f"{meaning} Empty: as the site has it for the cluster."
+        value = ""
+        meaning = f"{meaning} Empty: as the site has it for the cluster."
         choices = choices and ("", *choices)
-    given: dict[str, Any] = {"value": value}
+    fields: dict[str, Any] = {"value": value}
     if value is None:
         absent = models.ConfigMapKeySelector(name="capi-rollout-parameter-is-required", key=knob.name)
-        given = {"value_from": models.ValueFrom(config_map_key_ref=absent)}
+        fields = {"value_from": models.ValueFrom(config_map_key_ref=absent)}
     if choices:
-        given["enum"] = list(choices)
-    return Parameter(name=knob.name, description=meaning, **given)
+        fields["enum"] = list(choices)
+    return Parameter(name=knob.name, description=meaning, **fields)

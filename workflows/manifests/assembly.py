@@ -10,12 +10,14 @@ from workflows.manifests.talosctl import with_talosctl
 from workflows.site import Site
 
 
-def assembled(site: Site, own: WorkflowTemplate, kept: timedelta, more: list[Manifest], fields: Manifest) -> Manifest:
-    """Return the manifest of `own`, with the further templates `more` and the further `fields` of its spec.
+def assembled(
+    site: Site, generated: WorkflowTemplate, retention: timedelta, more: list[Manifest], fields: Manifest
+) -> Manifest:
+    """Return the manifest of `generated`, with the further templates `more` and the further `fields` of its spec.
 
-    Only the templates of `own` get the sidecar and the pinned defaults, so that none of them reaches a user's hook.
-    `kept` is how long a finished Workflow is retained.
+    Only the templates of `generated` get the sidecar and the pinned defaults, so that neither reaches a user's hook.
+    `retention` is how long a finished Workflow is retained.
     """
-    template = pinned(with_talosctl(site, own.to_dict()), kept)
+    template = pinned(with_talosctl(site, generated.to_dict()), retention)
     spec = template["spec"]
     return in_reading_order(template | {"spec": spec | {"templates": [*spec["templates"], *more]} | fields})

@@ -6,6 +6,7 @@ Argo exempts those from the deadline.
 
 from collections.abc import Sequence
 from datetime import timedelta
+from itertools import chain
 
 from hera.workflows import models
 from hera.workflows.parameter import Parameter
@@ -64,7 +65,7 @@ def exported_templates(site: Site) -> list[Manifest]:
     if not excess(whole):
         return [whole]
     (entrypoint,) = (template for template in whole["spec"]["templates"] if "steps" in template)
-    calls = {call["name"]: call for group in entrypoint["steps"] for call in group}
+    calls = {call["name"]: call for call in chain.from_iterable(entrypoint["steps"])}
     scripts = [(template, template) for template in whole["spec"]["templates"] if template is not entrypoint]
     manifests = [whole | {"spec": whole["spec"] | {"templates": [entrypoint]}}]
     for name, templates in numbered(f"{BACKSTOP}-steps", packed(scripts, ANNOTATION)):
@@ -141,7 +142,9 @@ def _parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
 
 def _step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
     urls = dict.fromkeys(filter(None, (*map(site.notify_secret_of, clusters), ping_secret)))
-    kubeconfigs = {secret for cluster in clusters for secret in kubeconfig_secrets(site, cluster)}
+    kubeconfigs: set[str] = set()
+    for cluster in clusters:
+        kubeconfigs |= kubeconfig_secrets(site, cluster)
     volumes = backstop_volumes(urls, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
     inputs = _inputs(site, clusters, ping_secret)
     return script(site, VERB, inputs, name=name, outputs=[summary(), output(MAY_PING, "0")], volumes=volumes)
@@ -149,7 +152,10 @@ def _step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str |
 
 def _inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:
     namespaces = list(dict.fromkeys(cluster.namespace for cluster in clusters)) or [site.argo.namespace]
-    kinds = [f"{cluster.namespace}/{adapter.kind}" for cluster in clusters if (adapter := site.adapter_of(cluster))]
+    kinds = []
+    for cluster in clusters:
+        if adapter := site.adapter_of(cluster):
+            kinds.append(f"{cluster.namespace}/{adapter.kind}")
     is_all_talos = set(kinds) == {f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in namespaces}
     # A step sees all control planes of its namespaces, including those of other steps.
     untriggered = [cluster for cluster in site.clusters if cluster.namespace in namespaces and not cluster.trigger]

@@ -41,7 +41,8 @@ def of_runs(site: Site) -> dict[str, str]:
     if site.enforced == site.clusters:
         return _described("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE)
     names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:NAMED])
-    names += f" and {len(site.enforced) - NAMED} more" if len(site.enforced) > NAMED else ""
+    if len(site.enforced) > NAMED:
+        names += f" and {len(site.enforced) - NAMED} more"
     both = f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
     return _described("CAPI rollout: enforces or watches, by cluster", both)
 
@@ -106,7 +107,7 @@ _ODDITIES = {
 
 def of_templates(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
-    names = [each["name"] for each in manifest["spec"]["templates"]]
+    names = [template["name"] for template in manifest["spec"]["templates"]]
     return {name: _of_template(name, _OF_TEMPLATES if ROUNDS in names else _IN_WATCH_MODE) for name in names}
 
 
@@ -126,7 +127,7 @@ def is_generated(name: str) -> bool:
 
 def legend(manifest: Manifest) -> list[str]:
     """Return the lines of the comment at the top of an exported WorkflowTemplate."""
-    names = {each["name"] for each in manifest["spec"]["templates"]}
+    names = {template["name"] for template in manifest["spec"]["templates"]}
     lines = [
         "The templates are in the order of a run. Under `steps`, `- -` waits for the steps before it, and a further",
         "`-` runs in parallel. An alias such as *NAME-inputs repeats the `inputs` of NAME, marked with &NAME-inputs.",

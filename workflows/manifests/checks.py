@@ -31,16 +31,23 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     A check of one named object needs `get`, and any other check needs `list`. A check with `allowEmpty: true` also
     needs `get` on its Namespace, to confirm that the Namespace exists.
     """
-    found: dict[str, dict[Rule, None]] = {}
+    by_namespace: dict[str, list[Rule]] = {}
     for namespace, check in _all(site):
-        if isinstance(source := check.source, ObjectCheck) and not source.secret:
-            verb, names = ("get", (source.name,)) if source.name else ("list", ())
-            rule = Rule(source.api_version.rpartition("/")[0], (source.resource,), (verb,), names)
-            found.setdefault(source.namespace or namespace, {})[rule] = None
-            if source.allow_empty and source.namespace:
-                found[source.namespace][Rule("", ("namespaces",), ("get",), (source.namespace,))] = None
-    return {namespace: tuple(each) for namespace, each in found.items()}
+        source = check.source
+        if not isinstance(source, ObjectCheck) or source.secret:
+            continue  # it does not read the management cluster
+        needed = by_namespace.setdefault(source.namespace or namespace, [])
+        group = source.api_version.rpartition("/")[0]
+        if source.name:
+            needed.append(Rule(group, (source.resource,), ("get",), (source.name,)))
+        else:
+            needed.append(Rule(group, (source.resource,), ("list",)))
+        if source.allow_empty and source.namespace:
+            needed.append(Rule("", ("namespaces",), ("get",), (source.namespace,)))
+    return {namespace: tuple(dict.fromkeys(needed)) for namespace, needed in by_namespace.items()}
 
 
 def _all(site: Site) -> Iterator[tuple[str, Check]]:
-    return ((cluster.namespace, check) for cluster in site.enforced for check in checks_of(site, cluster))
+    for cluster in site.enforced:
+        for check in checks_of(site, cluster):
+            yield cluster.namespace, check

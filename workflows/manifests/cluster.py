@@ -94,12 +94,12 @@ def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = T
 def _infrastructure(cluster: Cluster, pool: ControlPlane, adapter: Talos) -> Manifest:
     provider = cluster.infrastructure[0]
     named = {"kind": provider.templates, "name": pool.machine_template}
-    found: Manifest = {"apiGroup": provider.group, **named}
+    reference: Manifest = {"apiGroup": provider.group, **named}
     if "apiVersion" in adapter.reference_fields:
-        found = {"apiVersion": f"{provider.group}/{provider.version}", **named, "namespace": cluster.namespace}
+        reference = {"apiVersion": f"{provider.group}/{provider.version}", **named, "namespace": cluster.namespace}
     for key in reversed(adapter.infrastructure_path[1:]):
-        found = {key: found}
-    return found
+        reference = {key: reference}
+    return reference
 
 
 def _api(kind: Kind) -> str:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from itertools import chain
 from typing import Any
 
 import yaml
@@ -44,13 +45,14 @@ _REFERENCE = "(templateRef)"
 
 def unsafe_changes(before: Manifest, after: Manifest, *, keeps_runs: bool) -> list[str]:
     """Return each change that is refused, as the words that follow "it"."""
-    old, new = before["spec"], after.get("spec", {})
-    found = [*_of_metadata(before["metadata"], after.get("metadata", {})), *_of_spec(old, new)]
+    old = before["spec"]
+    new = after.get("spec", {})
+    changes = [*_of_metadata(before["metadata"], after.get("metadata", {})), *_of_spec(old, new)]
     if keeps_runs and new.get("ttlStrategy") != old["ttlStrategy"]:
-        found.append(
+        changes.append(
             "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
         )
-    return [*found, *_of_templates(old, new)]
+    return [*changes, *_of_templates(old, new)]
 
 
 def _of_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
@@ -67,15 +69,15 @@ def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
     for event, hook in old["hooks"].items():
         if new.get("hooks", {}).get(event) != hook:
             yield "removes or changes the exit handler" if event == "exit" else f"changes the lifecycle hook {event}"
-    for key, what in _FIXED_IN_THE_SPEC.items():
+    for key, description in _FIXED_IN_THE_SPEC.items():
         if new.get(key) != old.get(key):
-            yield f"changes {what}"
+            yield f"changes {description}"
     if not _keeps(old["arguments"]["parameters"], new.get("arguments", {}).get("parameters")):
         yield "changes a run parameter; set its default under `parameters` in the config file"
     if not old["workflowMetadata"]["labels"].items() <= new.get("workflowMetadata", {}).get("labels", {}).items():
         yield "removes a label by which runs are found (workflowMetadata)"
     for key in old["workflowMetadata"]["labels"].keys() | old["workflowMetadata"].get("labelsFrom", {}).keys():
-        before, after = (each.get("workflowMetadata", {}).get("labelsFrom", {}).get(key) for each in (old, new))
+        before, after = (spec.get("workflowMetadata", {}).get("labelsFrom", {}).get(key) for spec in (old, new))
         if before != after:
             yield f"changes the label {key}, by which runs are found (workflowMetadata.labelsFrom)"
     yield from _of_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
@@ -138,20 +140,21 @@ def _of_calls(added: list[Any], generated: dict[str, Manifest], names: list[str]
 def _of_the_order(old: list[Any], new: list[Any]) -> Iterator[str]:
     """Allow further groups of steps between the generated ones, which stay alone in their groups."""
     changed = [group[0]["name"] for group in old if group not in new]
-    own_names = [group[0]["name"] for group in old]
+    generated_names = [group[0]["name"] for group in old]
+    new_names = [step.get("name") for step in chain.from_iterable(new)]
     if changed:
         yield f"removes step {', '.join(changed)}, changes its conditions or arguments, or runs a step beside it"
-    elif [step.get("name") for group in new for step in group if step.get("name") in own_names] != own_names:
+    elif [name for name in new_names if name in generated_names] != generated_names:
         yield "reorders or repeats the steps"
     elif new[-1] != old[-1]:
-        yield f"adds a step after {own_names[-1]}, which must be the last so that a terminated run fails"
+        yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
 
 
 def _called(part: Any) -> Iterator[str]:
     """Yield the names of the templates that the steps, tasks and lifecycle hooks in a part of the manifest call."""
     if isinstance(part, list):
-        for each in part:
-            yield from _called(each)
+        for element in part:
+            yield from _called(element)
     elif isinstance(part, dict):
         for key, value in part.items():
             if key in ("template", "onExit") and isinstance(value, str):
@@ -194,7 +197,7 @@ def _of_pod_spec_patch(text: str, where: str) -> Iterator[str]:
     where = f"the podSpecPatch of {where}"
     try:
         patch = yaml.safe_load(text) or {}
-        mains = [each for each in patch.get("containers", []) if each.get("name") in ("main", None)]
+        mains = [container for container in patch.get("containers", []) if container.get("name") in ("main", None)]
     except (yaml.YAMLError, AttributeError, TypeError):
         yield f"sets {where} to something that is no pod spec in YAML or JSON, so its effect is unknown"
         return
@@ -213,16 +216,17 @@ def _keeps(old: list[Any], new: list[Any] | None) -> bool:
     """Return whether every entry is still there, unchanged, and has no namesake that could override it."""
     new = new or []
     names = [entry.get("name") for entry in old]
-    return all(entry in new for entry in old) and all(each in old or each.get("name") not in names for each in new)
+    has_namesake = any(entry not in old and entry.get("name") in names for entry in new)
+    return all(entry in new for entry in old) and not has_namesake
 
 
-def differences(one: Any, other: Any, path: str = "") -> Iterator[str]:
+def differences(left: Any, right: Any, path: str = "") -> Iterator[str]:
     """Yield the path of each value in which two manifests differ."""
-    if isinstance(one, dict) and isinstance(other, dict):
-        for key in {**one, **other}:
-            yield from differences(one.get(key), other.get(key), f"{path}.{key}".lstrip("."))
-    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
-        for place, (mine, theirs) in enumerate(zip(one, other, strict=True)):
-            yield from differences(mine, theirs, f"{path}[{place}]")
-    elif one != other:
+    if isinstance(left, dict) and isinstance(right, dict):
+        for key in {**left, **right}:
+            yield from differences(left.get(key), right.get(key), f"{path}.{key}".lstrip("."))
+    elif isinstance(left, list) and isinstance(right, list) and len(left) == len(right):
+        for index, (left_item, right_item) in enumerate(zip(left, right, strict=True)):
+            yield from differences(left_item, right_item, f"{path}[{index}]")
+    elif left != right:
         yield path

@@ -61,7 +61,8 @@ def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
 
 
 def _finish(site: Site) -> Steps:
-    conclude, call = step(site, CONCLUDE, output(CALL, ""), tells=False), output_of(CONCLUDE, CALL)
+    conclude = step(site, CONCLUDE, output(CALL, ""), tells=False)
+    call = output_of(CONCLUDE, CALL)
     with Steps(name=FINISH) as finish:  # without a title: Argo knows an exit handler by its display name
         Step(name=CONCLUDE, template=conclude, continue_on=TOLERATED)
         Step(

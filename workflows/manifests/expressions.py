@@ -35,7 +35,7 @@ def inputs(*names: str) -> list[Parameter]:
     return [Parameter(name=name) for name in names]
 
 
-def given(*names: str) -> dict[str, str]:
+def forwarded(*names: str) -> dict[str, str]:
     """Return step arguments that forward the named input parameters."""
     return {name: f"{{{{inputs.parameters.{name}}}}}" for name in names}
 

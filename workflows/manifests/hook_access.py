@@ -33,7 +33,7 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
 
 def _mounted(container: Manifest) -> Manifest:
     env = container.get("env", [])
-    if any(each["name"] == "KUBECONFIG" for each in env):
+    if any(variable["name"] == "KUBECONFIG" for variable in env):
         raise Unusable("it sets KUBECONFIG, which workloadRules provides", "remove one of them")
     mount = {"name": VOLUME, "mountPath": FOLDER, "readOnly": True}
     return container | {

@@ -30,7 +30,8 @@ class Loader:
     """
 
     def __init__(self, folder: Path, image: str) -> None:
-        self._files, self._image = UserFiles(folder, image), image
+        self._files = UserFiles(folder, image)
+        self._image = image
 
     @isolated
     def load(self, hook: Hook) -> tuple[Manifest, Any]:
@@ -39,10 +40,11 @@ class Loader:
         The second value is None if the hook is not a Python function.
         """
         from_file = isinstance(hook.python, str)
-        found = _unwrapped(self._files.attribute(hook.python) if from_file else hook.python)
-        if not (isinstance(found, Script) and callable(found.source)):
-            return self._importable(_built(found), names_image=False), None
-        function, script = found.source, copy(found)
+        definition = _unwrapped(self._files.attribute(hook.python) if from_file else hook.python)
+        if not (isinstance(definition, Script) and callable(definition.source)):
+            return self._importable(_built(definition), names_image=False), None
+        function = definition.source
+        script = copy(definition)
         is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
         try:
             _require_plain_signature(function)
@@ -54,9 +56,9 @@ class Loader:
         if is_for_runner:
             script.args = None
         script.constructor = InlineScriptConstructor()
-        if not from_file and _has_default_image(found):
+        if not from_file and _has_default_image(definition):
             script.image = self._image
-        return self._importable(_built(script), names_image=_names_image(found)), function
+        return self._importable(_built(script), names_image=_names_image(definition)), function
 
     def _importable(self, template: Manifest, *, names_image: bool) -> Manifest:
         """Return the template. An author who names the step image, or has renamed it, may have added packages to it."""
@@ -65,17 +67,17 @@ class Loader:
         return template
 
 
-def _unwrapped(found: Any) -> Any:
+def _unwrapped(definition: Any) -> Any:
     """Return the Hera Script object behind a function that is decorated with `@script`.
 
     Hera does not expose that object, so it is taken from the function's closure.
     """
-    if not (inspect.isfunction(found) and hasattr(found, "wrapped_function")):
-        return found
-    cells = (cell.cell_contents for cell in found.__closure__ or ())
-    if (script := next((each for each in cells if isinstance(each, Script)), None)) is None:
-        raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
-    return script
+    if not (inspect.isfunction(definition) and hasattr(definition, "wrapped_function")):
+        return definition
+    for cell in definition.__closure__ or ():
+        if isinstance(cell.cell_contents, Script):
+            return cell.cell_contents
+    raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
 
 
 def _require_plain_signature(function: Callable[..., Any]) -> None:
@@ -84,17 +86,17 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
     function = inspect.unwrap(function)
     for name, written in inspect.get_annotations(function).items():
         annotation = evaluated(written, function.__globals__)
-        what = "its return value" if name == "return" else f"its parameter {name}"
+        subject = "its return value" if name == "return" else f"its parameter {name}"
         if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
-            raise Unusable(f"{what} is a Hera Input or Output", advice)
+            raise Unusable(f"{subject} is a Hera Input or Output", advice)
         marks = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
         for mark in marks:
             if isinstance(mark, Artifact):
-                raise Unusable(f"{what} is annotated as an Artifact, which would not be read or written", advice)
+                raise Unusable(f"{subject} is annotated as an Artifact, which would not be read or written", advice)
             if isinstance(mark, Parameter) and name != "return" and (mark.output or mark.name not in (None, name)):
-                raise Unusable(f"{what} is annotated as the Parameter {mark.name}, which it would not get", advice)
+                raise Unusable(f"{subject} is annotated as the Parameter {mark.name}, which it would not get", advice)
             if isinstance(mark, Parameter) and (mark.loads or mark.dumps):
-                raise Unusable(f"{what} has a Parameter with `loads` or `dumps`, which would not be called", advice)
+                raise Unusable(f"{subject} has a Parameter with `loads` or `dumps`, which would not be called", advice)
 
 
 def _has_default_image(script: Script) -> bool:
@@ -111,15 +113,17 @@ def _names_image(script: Script) -> bool:
     return "image=" in inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
 
 
-def _built(found: Any) -> Manifest:
-    if inspect.isclass(found) or not (isinstance(found, models.Template) or hasattr(found, "_build_template")):
+def _built(definition: Any) -> Manifest:
+    if inspect.isclass(definition) or not (
+        isinstance(definition, models.Template) or hasattr(definition, "_build_template")
+    ):
         advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
-        raise Unusable(f"it is of type {type(found).__name__}, not a Hera template", advice)
-    if hasattr(found, "_build_persistent_volume_claims") and found._build_persistent_volume_claims():
+        raise Unusable(f"it is of type {type(definition).__name__}, not a Hera template", advice)
+    if hasattr(definition, "_build_persistent_volume_claims") and definition._build_persistent_volume_claims():
         advice = "create the claim yourself and use ExistingVolume, or use EphemeralVolume"
         raise Unusable("its Volume would create a PersistentVolumeClaim for every run", advice)
     try:
-        template = found if isinstance(found, models.Template) else found._build_template()
+        template = definition if isinstance(definition, models.Template) else definition._build_template()
         return template.model_dump(mode="json", by_alias=True, exclude_none=True)
     except Exception as error:
         raise Unusable(f"Hera cannot build it ({type(error).__name__}: {error})", "fix the template") from error

@@ -61,21 +61,30 @@ def imports_of(template: Manifest) -> list[Import]:
 def undefined_names(template: Manifest) -> dict[str, Need]:
     """Return the names that a template's Python script reads, but neither imports nor defines."""
     program = program_of(template)
-    if program is None or "{{" in (source := template["script"].get("source", "")) or _MAKES_NAMES.search(source):
+    if program is None:
         return {}
+    source = template["script"].get("source", "")
+    if "{{" in source or _MAKES_NAMES.search(source):
+        return {}  # names can come into being that the syntax does not show
     try:
         used = list(_globals(symtable.symtable(source, "<hook>", "exec")))
     except SyntaxError:
         return {}
-    defined = {each.get_name() for each in used if each.is_assigned() or each.is_imported()} | set(dir(builtins))
-    lacking = {each.get_name() for each in used if not each.get_name().startswith("__")} - defined
-    own = ast.Module([each for each in program.body if getattr(each, "name", "") != "_run_hook"], [])
-    return _needs(own, Need.ALWAYS, lambda node: list(_names(node) & lacking) if isinstance(node, ast.Name) else [])
+    defined = {symbol.get_name() for symbol in used if symbol.is_assigned() or symbol.is_imported()} | set(
+        dir(builtins)
+    )
+    lacking = {symbol.get_name() for symbol in used if not symbol.get_name().startswith("__")} - defined
+    user_code = ast.Module(
+        [statement for statement in program.body if getattr(statement, "name", "") != "_run_hook"], []
+    )
+    return _needs(
+        user_code, Need.ALWAYS, lambda node: list(_names(node) & lacking) if isinstance(node, ast.Name) else []
+    )
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
     """Raise Unusable if a template's script is certain to fail on an import."""
-    needed = [each.module for each in imports_of(template) if each.need is Need.ALWAYS]
+    needed = [imported.module for imported in imports_of(template) if imported.need is Need.ALWAYS]
     if relative := [module for module in needed if module.startswith(".")]:
         raise Unusable(
             f"it has a relative import ({relative[0]}), but only the function is exported",
@@ -97,31 +106,33 @@ def _adds_modules(template: Manifest, program: ast.Module) -> bool:
 
 
 def _globals(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
-    yield from (each for each in scope.get_symbols() if each.is_global())
-    yield from (each for child in scope.get_children() for each in _globals(child))
+    yield from (symbol for symbol in scope.get_symbols() if symbol.is_global())
+    for child in scope.get_children():
+        yield from _globals(child)
 
 
 def _needs(node: ast.AST, need: Need, find: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
     """Return how much the code depends on each name that `find` sees in it."""
     needs = dict.fromkeys(find(node), need)
     for child in ast.iter_child_nodes(node):
-        for name, own in _needs(child, min(need, _need(node, child)), find).items():
-            needs[name] = max(own, needs.get(name, own))
+        for name, child_need in _needs(child, min(need, _need(node, child)), find).items():
+            needs[name] = max(child_need, needs.get(name, child_need))
     return needs
 
 
 def _modules(node: ast.AST) -> list[str]:
     match node:
         case ast.Import(names):
-            return [each.name for each in names]
+            return [alias.name for alias in names]
         case ast.ImportFrom(module, names, level):
             package = "." * level + (module or "")
-            return [f"{package}.{each.name}" for each in names] if package in step_image.SHARED else [package]
+            return [f"{package}.{alias.name}" for alias in names] if package in step_image.SHARED else [package]
         case ast.Call(ast.Name(called) | ast.Attribute(attr=called), arguments, keywords):
-            given = [*arguments[:1], *(each.value for each in keywords if each.arg == "name")]
-            names_given = [each.value for each in given if isinstance(each, ast.Constant)]
-            literal = [each for each in names_given if isinstance(each, str) and not each.startswith(".")]
-            return literal if called in ("import_module", "__import__", "run_module") else []
+            if called not in ("import_module", "__import__", "run_module"):
+                return []
+            candidates = [*arguments[:1], *(keyword.value for keyword in keywords if keyword.arg == "name")]
+            constants = [candidate.value for candidate in candidates if isinstance(candidate, ast.Constant)]
+            return [name for name in constants if isinstance(name, str) and not name.startswith(".")]
     return []
 
 
@@ -131,16 +142,23 @@ def _need(parent: ast.AST, child: ast.AST) -> Need:
         case ast.If(test, body) if child in body and re.search(r"TYPE_CHECKING|find_spec", ast.unparse(test)):
             return Need.OPTIONAL
         case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
-            handler = next((each for each in handlers if not each.type or _names(each.type) & _CATCH), None)
-            return _despite(handler) if handler else Need.ALWAYS
-        case ast.With(items) if any("suppress" in _names(each) and _names(each) & _CATCH for each in items):
+            catching = [handler for handler in handlers if not handler.type or _names(handler.type) & _CATCH]
+            return _despite(catching[0]) if catching else Need.ALWAYS
+        case ast.With(items) if any("suppress" in _names(item) and _names(item) & _CATCH for item in items):
             return Need.OPTIONAL
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-        beside = (each for each in ast.iter_child_nodes(parent) if isinstance(each, ast.Expr | ast.Assign | ast.Return))
-        calls = (each.value for each in beside if isinstance(each.value, ast.Call))
-        is_called = any(child.name in _called(call) for call in calls)
-        return Need.ALWAYS if is_called else Need.SOMETIMES
+        return Need.ALWAYS if _calls_directly(parent, child.name) else Need.SOMETIMES
     return Need.SOMETIMES if isinstance(parent, _BRANCHES) else Need.ALWAYS
+
+
+def _calls_directly(block: ast.AST, function_name: str) -> bool:
+    """Return whether a statement of the block itself, and so one without a further condition, calls the function."""
+    for statement in ast.iter_child_nodes(block):
+        if not isinstance(statement, ast.Expr | ast.Assign | ast.Return):
+            continue
+        if isinstance(statement.value, ast.Call) and function_name in _called(statement.value):
+            return True
+    return False
 
 
 def _called(call: ast.Call) -> set[str]:
@@ -151,10 +169,15 @@ def _called(call: ast.Call) -> set[str]:
 
 def _despite(handler: ast.ExceptHandler) -> Need:
     """Return the need for an import whose failure is caught: a handler may itself end the hook."""
-    ends = any(isinstance(each, ast.Raise) for each in ast.walk(handler)) or "exit" in _names(handler)
+    ends = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names(handler)
     return Need.SOMETIMES if ends else Need.OPTIONAL
 
 
 def _names(node: ast.AST) -> set[str]:
-    named = (each for each in ast.walk(node) if isinstance(each, ast.Name | ast.Attribute))
-    return {each.id if isinstance(each, ast.Name) else each.attr for each in named}
+    names = set()
+    for descendant in ast.walk(node):
+        if isinstance(descendant, ast.Name):
+            names.add(descendant.id)
+        elif isinstance(descendant, ast.Attribute):
+            names.add(descendant.attr)
+    return names

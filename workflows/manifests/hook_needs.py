@@ -18,9 +18,11 @@ class Need:
 
 def needs_of(template: Object) -> list[Need]:
     """Return what an Argo template's pod requires, except for names that only a run can fill in."""
-    found = [*_of_volumes(template), *(need for each in containers_of(template) for need in _of_environment(each))]
-    known = (Need(each.kind, each.name, "" if "{{" in each.key else each.key) for each in found)
-    return [each for each in dict.fromkeys(known) if each.name and "{{" not in each.name]
+    needs = list(_of_volumes(template))
+    for container in containers_of(template):
+        needs += _of_environment(container)
+    known = (Need(need.kind, need.name, "" if "{{" in need.key else need.key) for need in needs)
+    return [need for need in dict.fromkeys(known) if need.name and "{{" not in need.name]
 
 
 def containers_of(template: Object) -> Iterator[Object]:
@@ -34,18 +36,18 @@ def _of_volumes(template: Object) -> Iterator[Need]:
     for volume in items(template, "volumes"):
         if text(volume, "name") != VOLUME:  # the check `connection` covers it
             yield Need(CLAIM, text(volume, "persistentVolumeClaim", "claimName"))
-            for each in (volume, *items(volume, "projected", "sources")):
-                yield from _of_secret(mapping(each, "secret"))
+            for source in (volume, *items(volume, "projected", "sources")):
+                yield from _of_secret(mapping(source, "secret"))
 
 
 def _of_environment(container: Object) -> Iterator[Need]:
-    for each in items(container, "env"):
-        yield from _of_secret(mapping(each, "valueFrom", "secretKeyRef"))
-    for each in items(container, "envFrom"):
-        yield from _of_secret(mapping(each, "secretRef"))
+    for variable in items(container, "env"):
+        yield from _of_secret(mapping(variable, "valueFrom", "secretKeyRef"))
+    for source in items(container, "envFrom"):
+        yield from _of_secret(mapping(source, "secretRef"))
 
 
 def _of_secret(source: Object) -> Iterator[Need]:
     if not flag(source, "optional"):
         name = text(source, "secretName") or text(source, "name")
-        yield from (Need(SECRET, name, text(each, "key")) for each in items(source, "items") or [source])
+        yield from (Need(SECRET, name, text(selection, "key")) for selection in items(source, "items") or [source])

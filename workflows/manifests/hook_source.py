@@ -58,7 +58,8 @@ class Unusable(Exception):
 
     def __init__(self, cause: str, advice: str) -> None:
         super().__init__(f"{cause}. Nothing was written. Next: {advice}")
-        self.cause, self.advice = cause, advice
+        self.cause = cause
+        self.advice = advice
 
 
 def require_known(parameters: Mapping[str, bool], constants: Collection[str], values: Collection[str] = VALUES) -> None:
@@ -75,7 +76,7 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str], va
             hint = did_you_mean(key, unset).rstrip("?")
             raise Unusable(f"it has no parameter {key}{hint}", "correct or remove the key in `with`")
     for name in unset:
-        hint = did_you_mean(name, (each for each in VALUES if each not in parameters), _TYPO).rstrip("?")
+        hint = did_you_mean(name, (value for value in VALUES if value not in parameters), _TYPO).rstrip("?")
         if parameters[name]:
             raise Unusable(
                 f"its parameter {name} is not a value of the run, is not in `with`, and has no default{hint}",
@@ -110,13 +111,14 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
 
 def accepts(function: Callable[..., Any], name: str) -> bool:
     parameters = inspect.signature(function).parameters
-    return name in parameters or any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+    return name in parameters or any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
 
 
 def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
     """Map the name of each of the function's parameters, except `**kwargs`, to whether it is required."""
     parameters = inspect.signature(function).parameters.values()
-    return {each.name: each.default is each.empty for each in parameters if each.kind is not each.VAR_KEYWORD}
+    named = [parameter for parameter in parameters if parameter.kind is not parameter.VAR_KEYWORD]
+    return {parameter.name: parameter.default is parameter.empty for parameter in named}
 
 
 def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
@@ -148,7 +150,7 @@ def _outside_names(function: Callable[..., Any], code: CodeType) -> set[str]:
     steps = list(dis.get_instructions(code))
     used = {step.argval for step in steps if step.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
     used -= {step.argval for step in steps if step.opname == "STORE_NAME"}
-    inner = (_outside_names(function, each) for each in code.co_consts if isinstance(each, CodeType))
+    inner = (_outside_names(function, constant) for constant in code.co_consts if isinstance(constant, CodeType))
     return (used & known).union(*inner)
 
 
@@ -157,8 +159,8 @@ def _arguments(function: Callable[..., Any], constants: Mapping[str, str], value
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
             raise Unusable(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
-        given = name in (*values, *constants) or parameter.kind is parameter.VAR_KEYWORD
-        if given and not _is_text(parameter.annotation, function.__globals__):
+        gets_a_value = name in (*values, *constants) or parameter.kind is parameter.VAR_KEYWORD
+        if gets_a_value and not _is_text(parameter.annotation, function.__globals__):
             seen = inspect.formatannotation(parameter.annotation)
             raise Unusable(
                 f'its parameter {name} is annotated as {seen}, but it receives text, and even "false" or "0" is true',
@@ -186,7 +188,7 @@ def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
     if get_origin(annotation) is Annotated:
         return _is_text(get_args(annotation)[0], names)
     if get_origin(annotation) in (Union, UnionType):
-        return all(each is NoneType or _is_text(each, names) for each in get_args(annotation))
+        return all(member is NoneType or _is_text(member, names) for member in get_args(annotation))
     return annotation in (inspect.Parameter.empty, str, Any, object)
 
 
@@ -194,8 +196,11 @@ def returned(node: ast.AST) -> list[ast.expr]:
     """Return the values that a function itself, not one nested in it, returns, except `None`."""
     if isinstance(node, ast.Return):
         return [node.value] if node.value and ast.unparse(node.value) != "None" else []
-    own = (each for each in ast.iter_child_nodes(node) if not isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef))
-    return [value for each in own for value in returned(each)]
+    values = []
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
+            values += returned(child)
+    return values
 
 
 def _escaped(source: str) -> str:
@@ -205,11 +210,14 @@ def _escaped(source: str) -> str:
     unchanged is used.
     """
     tree = ast.dump(ast.parse(source))
-    while found := _REWRITTEN.search(source):
-        candidates = (source[: found.start()] + each + source[found.end() :] for each in _spellings(found[0][0]))
-        if (respelled := next((each for each in candidates if _means(each, tree)), None)) is None:
-            line = source.splitlines()[source.count("\n", 0, found.start())].strip()
-            raise Unusable(f"Argo would rewrite {found[0]} in `{line}`", "write it without the doubled character")
+    while match := _REWRITTEN.search(source):
+        before = source[: match.start()]
+        after = source[match.end() :]
+        candidates = (before + spelling + after for spelling in _spellings(match[0][0]))
+        respelled = next((candidate for candidate in candidates if _means(candidate, tree)), None)
+        if respelled is None:
+            line = source.splitlines()[source.count("\n", 0, match.start())].strip()
+            raise Unusable(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
         source = respelled
     return source
 

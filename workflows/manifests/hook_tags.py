@@ -31,7 +31,7 @@ def require_declared(hook: Hook, template: Manifest) -> None:
         hint = "" if name in hook.values else did_you_mean(name, [*declared, *hook.values]).rstrip("?")
         raise Unusable(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
     for key, text in _arguments(hook, template):
-        if name := next((each for each in _pasted_inputs(text) if each != CALL), ""):
+        if name := next((used for used in _pasted_inputs(text) if used != CALL), ""):
             cause = f"`with.{key}` uses {{{{inputs.parameters.{name}}}}}, but `with` cannot refer to an input"
             raise Unusable(cause, "use that tag in the hook's own command or template instead")
 
@@ -39,20 +39,23 @@ def require_declared(hook: Hook, template: Manifest) -> None:
 def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
     """Yield a warning for each tag that Argo accepts, but that may not do what its author meant."""
     for key, text in _arguments(hook, template):
-        if found := _EXPANDED.search(text):
-            expander = "Argo" if found[0].startswith("{") else "Kubernetes"
+        if match := _EXPANDED.search(text):
+            expander = "Argo" if match[0].startswith("{") else "Kubernetes"
             yield (
-                f"`with.{key}` is not passed as constant text, because {expander} may replace {found[0]}. "
+                f"`with.{key}` is not passed as constant text, because {expander} may replace {match[0]}. "
                 "Next: unless you want that, remove it, or use a @script function, which gets the exact text"
             )
-    expressions = (tag for tag in _TAG.findall(json.dumps(template)) if tag.startswith("=") and "??" not in tag)
-    for name in (name for each in expressions for name in re.findall(r"inputs\.parameters\.(\w+)", each)):
-        if name not in _declared(template):
-            yield f"an expression uses inputs.parameters.{name}, but it has no such input. Next: correct or declare it"
+    for tag in _TAG.findall(json.dumps(template)):
+        if not tag.startswith("=") or "??" in tag:
+            continue  # it is no expression, or it has a fallback
+        for name in re.findall(r"inputs\.parameters\.(\w+)", tag):
+            if name not in _declared(template):
+                problem = f"an expression uses inputs.parameters.{name}, but it has no such input"
+                yield f"{problem}. Next: correct or declare it"
 
 
 def _declared(template: Manifest) -> list[str]:
-    return [each["name"] for each in items(template, "inputs", "parameters")]
+    return [parameter["name"] for parameter in items(template, "inputs", "parameters")]
 
 
 def _arguments(hook: Hook, template: Manifest) -> list[tuple[str, str]]:
@@ -61,4 +64,5 @@ def _arguments(hook: Hook, template: Manifest) -> list[tuple[str, str]]:
 
 
 def _pasted_inputs(text: str) -> list[str]:
-    return [found[1] for tag in _TAG.findall(text) if (found := _INPUT.fullmatch(tag))]
+    matches = map(_INPUT.fullmatch, _TAG.findall(text))
+    return [match[1] for match in matches if match]

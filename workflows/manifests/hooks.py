@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterable, Iterator
+from itertools import chain
 
 from guards.shared.durations import format_duration
 from guards.shared.hooks import CALL, DRY_RUN, Phase
@@ -44,12 +45,12 @@ def templates(site: Site) -> list[Manifest]:
     Add the templates to the WorkflowTemplate after `pinned()` has overridden Argo's `workflowDefaults` in it.
     """
     loader = Loader(site.hook_files.folder, site.image.reference) if site.hook_files.importable else None
-    found = []
+    manifests = []
     for phase in Phase:
         if hooks := site.hooks_in(phase):
-            own = [_template(site, phase, hook, loader) for hook in hooks]
-            found += [_phase(phase, zip(hooks, own, strict=True)), *own]
-    return [names_first(each) for each in found]
+            of_hooks = [_template(site, phase, hook, loader) for hook in hooks]
+            manifests += [_phase(phase, zip(hooks, of_hooks, strict=True)), *of_hooks]
+    return [names_first(manifest) for manifest in manifests]
 
 
 def template_of(site: Site, phase: Phase, hook: Hook) -> Manifest:
@@ -63,7 +64,7 @@ def workflow_fields(site: Site) -> Manifest:
     They are set for the whole Workflow, so that hooks defined by `templateRef` inherit them. The caller must merge them
     into the spec last, so that they override any other value.
     """
-    hooks = [hook for phase in Phase for hook in site.hooks_in(phase)]
+    hooks = list(chain.from_iterable(map(site.hooks_in, Phase)))
     limits = [hook.seconds for hook in hooks if hook.template_ref]
     defaults = {"templateDefaults": {"activeDeadlineSeconds": max(limits)}} if limits else {}
     return {"serviceAccountName": HOOK_ACCOUNT, **defaults} if hooks else {}
@@ -75,19 +76,27 @@ def without_code(site: Site, template: Manifest) -> Manifest:
     `doctor` can then compare two WorkflowTemplates without importing the hook files. The templates are sorted by name,
     because their order has no effect and differs between releases.
     """
-    names = {_name(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if hook.python is not None}
+    python_hooks: set[str] = set()
+    for phase in Phase:
+        python_hooks.update(_name(phase, hook) for hook in site.hooks_in(phase) if hook.python is not None)
+    kept = []
+    for inner in template["spec"].get("templates", []):
+        if not (python_hooks and _OF_TRIALS.match(inner.get("name", ""))):
+            kept.append(_emptied(inner, python_hooks))
+    kept.sort(key=lambda inner: inner.get("name", ""))
+    return template | {"spec": template["spec"] | {"templates": kept}}
 
-    def reduced(each: Manifest) -> Manifest:
-        if each.get("name") in names:
-            return {"name": each["name"]}
-        if "steps" not in each:
-            return each
-        steps = [[s | {"arguments": {}} if s.get("template") in names else s for s in group] for group in each["steps"]]
-        return each | {"steps": steps}
 
-    spec = template["spec"]
-    kept = (each for each in spec.get("templates", []) if not (names and _OF_TRIALS.match(each.get("name", ""))))
-    return template | {"spec": spec | {"templates": sorted(map(reduced, kept), key=lambda each: each.get("name", ""))}}
+def _emptied(template: Manifest, hook_names: Collection[str]) -> Manifest:
+    """Return only the name of one of these hooks, and any other template without its arguments for them."""
+    if template.get("name") in hook_names:
+        return {"name": template["name"]}
+    if "steps" not in template:
+        return template
+    groups = []
+    for group in template["steps"]:
+        groups.append([step | {"arguments": {}} if step.get("template") in hook_names else step for step in group])
+    return template | {"steps": groups}
 
 
 def _name(phase: Phase, hook: Hook) -> str:
@@ -114,16 +123,15 @@ def step_of(hook: Hook, template: Manifest, key: str, values: str = "") -> Manif
     Its arguments must be valid even if the hook is skipped, because Argo substitutes them before it evaluates the
     step's `when` condition.
     """
-    own = values or f"{CALLS}['{key}']"
-    known = {name: f"{{{{={own}?.{name} ?? ''}}}}" for name in hook.values}
-    known |= {ENCODED: f"{{{{=toBase64(toJson({own}))}}}}"} | hook.with_
-    given = {each["name"]: known[each["name"]] for each in _parameters(template) if each["name"] in known}
-    return {
-        "name": key,
-        "template": template["name"],
-        "when": f"{{{{='{key}' in {CALLS}}}}}",
-        **({"arguments": {"parameters": _pairs(given)}} if given else {}),
-    }
+    source = values or f"{CALLS}['{key}']"
+    known = {name: f"{{{{={source}?.{name} ?? ''}}}}" for name in hook.values}
+    known |= {ENCODED: f"{{{{=toBase64(toJson({source}))}}}}"} | hook.with_
+    declared = [parameter["name"] for parameter in _parameters(template)]
+    arguments = {name: known[name] for name in declared if name in known}
+    step = {"name": key, "template": template["name"], "when": f"{{{{='{key}' in {CALLS}}}}}"}
+    if arguments:
+        step["arguments"] = {"parameters": _pairs(arguments)}
+    return step
 
 
 def _result(name: str, step: str) -> Manifest:
@@ -174,7 +182,9 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
                 f"it requires {name}, which is always empty in {phase}",
                 f"move the hook to {phases_with(name)}, or {waive}",
             )
-    for pool, before in unprepared(site, hook.name) if "prepared" in required else ():
+    if "prepared" not in required:
+        return
+    for pool, before in unprepared(site, hook.name):
         has = f"several beforeMachine hooks ({', '.join(before)}) and none of this name"
         raise Unusable(
             f"it requires prepared, but {pool} has {has if before else 'no beforeMachine hook'}",
@@ -216,8 +226,8 @@ def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     template, function = loader.load(hook)
     _require_pod(template)
     _require_account(hook, template)
-    declared = {each["name"]: each for each in _parameters(template)}
-    parameters = {name: not each.keys() & {"default", "value", "valueFrom"} for name, each in declared.items()}
+    declared = {entry["name"]: entry for entry in _parameters(template)}
+    parameters = {name: not entry.keys() & {"default", "value", "valueFrom"} for name, entry in declared.items()}
     if function:
         parameters |= {name: False for name in hook.with_ if accepts(function, name)}
         parameters |= parameters_of(function)
@@ -249,13 +259,13 @@ def _require_pod(template: Manifest) -> None:
 
 def accounts_in(template: Manifest) -> Iterator[str]:
     """Yield the ServiceAccounts that a template names for its pod or its executor."""
-    yield from filter(None, (each.get("serviceAccountName") for each in (template, template.get("executor") or {})))
+    yield from filter(None, (owner.get("serviceAccountName") for owner in (template, template.get("executor") or {})))
     yield from re.findall(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""", template.get("podSpecPatch", ""))
 
 
 def images_in(template: Manifest) -> Iterator[str]:
     """Yield the images of a template's containers."""
-    yield from (each["image"] for each in containers_of(template) if "image" in each)
+    yield from (container["image"] for container in containers_of(template) if "image" in container)
 
 
 def _require_account(hook: Hook, template: Manifest) -> None:

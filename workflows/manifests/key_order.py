@@ -1,6 +1,7 @@
 """Order the keys and templates of a Hera object's manifest for human readers."""
 
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Any
 
 from workflows.manifests.metadata import Manifest
@@ -12,11 +13,11 @@ _OF_A_TEMPLATE = ("name", "annotations", "inputs", "steps", "dag", "suspend", "s
 def in_reading_order(template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the entrypoint first, and its templates last and in the order of a run."""
     spec = _with_first(_OF_THE_SPEC, names_first(template["spec"]))
-    templates = [_with_first(_OF_A_TEMPLATE, each) for each in spec.pop("templates")]
+    templates = [_with_first(_OF_A_TEMPLATE, inner) for inner in spec.pop("templates")]
     hooks = [hook["template"] for event, hook in spec.get("hooks", {}).items() if event != "exit"]
     roots = [spec["entrypoint"], *hooks, spec.get("onExit", "")]
-    order = list(_reached(roots, {each["name"]: each for each in templates}))
-    templates.sort(key=lambda each: order.index(each["name"]) if each["name"] in order else len(order))
+    order = list(_reached(roots, {inner["name"]: inner for inner in templates}))
+    templates.sort(key=lambda inner: order.index(inner["name"]) if inner["name"] in order else len(order))
     return {**names_first(template), "spec": {**spec, "templates": templates}}
 
 
@@ -34,7 +35,10 @@ def _counterpart(item: Any, model: list[Any]) -> Any:
     if item in model:
         return model[model.index(item)]
     name = item.get("name") if isinstance(item, dict) else None
-    return next((each for each in model if name and isinstance(each, dict) and each.get("name") == name), None)
+    for candidate in model:
+        if name and isinstance(candidate, dict) and candidate.get("name") == name:
+            return candidate
+    return None
 
 
 def _reached(names: Iterable[str], left: dict[str, Manifest]) -> Iterator[str]:
@@ -42,10 +46,15 @@ def _reached(names: Iterable[str], left: dict[str, Manifest]) -> Iterator[str]:
     for name in names:
         if template := left.pop(name, None):
             yield name
-            steps = [step for group in template.get("steps", []) for step in group]
-            steps += template.get("dag", {}).get("tasks", [])
-            calls = (each for step in steps for each in (step, *step.get("hooks", {}).values()))
-            yield from _reached((each.get("template", "") for each in calls), left)
+            yield from _reached(_callees(template), left)
+
+
+def _callees(template: Manifest) -> Iterator[str]:
+    """Yield the names of the templates that a template's steps, tasks and their lifecycle hooks call."""
+    for step in chain(*template.get("steps", []), template.get("dag", {}).get("tasks", [])):
+        yield step.get("template", "")
+        for hook in step.get("hooks", {}).values():
+            yield hook.get("template", "")
 
 
 def names_first(part: Any) -> Any:

@@ -31,8 +31,12 @@ def transformers(site: Site) -> Manifest:
     """Return the kustomize configuration that lets `images:` rewrite the WorkflowTemplate's images, including the
     talosctl sidecar and the storage steps if they are configured. Kustomize finds init containers by itself.
     """
-    used = {"sidecars[]": talosctl.image(site), "container": any(entries_of(site, each) for each in site.clusters)}
-    more = (TRANSFORMERS["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in used if used[key])
+    keys = []
+    if talosctl.image(site):
+        keys.append("sidecars[]")
+    if any(entries_of(site, cluster) for cluster in site.clusters):
+        keys.append("container")
+    more = (TRANSFORMERS["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in keys)
     return {"images": [*TRANSFORMERS["images"], *more]}
 
 
@@ -107,31 +111,32 @@ def with_pin(text: str, image: Image) -> str:
     return "".join(lines)
 
 
-def lacking(wanted: Manifest, found: Manifest) -> Manifest:
-    """Compare two kustomizations, and return the list entries that are in `wanted` but not in `found`.
+def lacking(wanted: Manifest, actual: Manifest) -> Manifest:
+    """Compare two kustomizations, and return the list entries that are in `wanted` but not in `actual`.
 
     The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
     """
-    there = _lists(found)
-    return _without_empty({key: _lacking(entries, there.get(key, [])) for key, entries in _lists(wanted).items()})
+    present = _lists(actual)
+    return _without_empty({key: _lacking(entries, present.get(key, [])) for key, entries in _lists(wanted).items()})
 
 
-def dangling(found: Manifest, there: Collection[str]) -> Manifest:
-    """Return the entries of the kustomization `found` that name a YAML file not among the existing files `there`.
+def dangling(actual: Manifest, files: Collection[str]) -> Manifest:
+    """Return the entries of the kustomization `actual` that name a YAML file not among the existing files `files`.
 
     Kustomize would fail on them.
     """
 
     def absent(entry: Any) -> bool:
         name = _same(entry) if isinstance(entry, str) else None
-        return name is not None and name.endswith((".yaml", ".yml")) and "/" not in name and name not in there
+        return name is not None and name.endswith((".yaml", ".yml")) and "/" not in name and name not in files
 
-    return _without_empty({key: [each for each in entries if absent(each)] for key, entries in _lists(found).items()})
+    return _without_empty({key: list(filter(absent, entries)) for key, entries in _lists(actual).items()})
 
 
-def pins(found: Manifest, name: str) -> list[Manifest]:
+def pins(actual: Manifest, name: str) -> list[Manifest]:
     """Return the entries under the kustomization's `images:` that have this image name."""
-    return [each for each in _lists(found).get("images", []) if isinstance(each, dict) and each.get("name") == name]
+    images = _lists(actual).get("images", [])
+    return [image for image in images if isinstance(image, dict) and image.get("name") == name]
 
 
 def _lists(content: Manifest) -> dict[str, list[Any]]:
@@ -142,9 +147,9 @@ def _without_empty(lists: Manifest) -> Manifest:
     return {key: entries for key, entries in lists.items() if entries}
 
 
-def _lacking(wanted: list[Any], found: list[Any]) -> list[Any]:
-    there = [_same(entry) for entry in found]
-    return [entry for entry in wanted if _same(entry) not in there]
+def _lacking(wanted: list[Any], actual: list[Any]) -> list[Any]:
+    present = [_same(entry) for entry in actual]
+    return [entry for entry in wanted if _same(entry) not in present]
 
 
 def _same(entry: Any) -> Any:

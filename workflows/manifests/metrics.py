@@ -11,7 +11,10 @@ once, and remediation actions.
 """
 
 PREFIX = "capi_rollout"
-RUNS, MACHINES, SECONDS, ACTS = (f"{PREFIX}_{what}_total" for what in ("runs", "machines", "seconds", "acts"))
+RUNS = f"{PREFIX}_runs_total"
+MACHINES = f"{PREFIX}_machines_total"
+SECONDS = f"{PREFIX}_seconds_total"
+ACTS = f"{PREFIX}_acts_total"
 DOWN = f"{PREFIX}_down"
 
 _CLUSTER = [

@@ -41,12 +41,11 @@ It does not count the dry-run requests that test the admission gate. It cannot b
 
 def build(site: Site) -> Iterator[Manifest]:
     unless_queued = _unless_queued(site)
-    alerts = (
-        *_alerts(),
-        *([_needs_attention()] if site.enforced else []),
-        *(_held(site, cluster, unless_queued) for cluster in site.enforced),
-    )
-    for name, rules in numbered(OBJECT, packed(((each, each) for each in alerts), ANNOTATION)):
+    alerts = list(_alerts())
+    if site.enforced:
+        alerts.append(_needs_attention())
+    alerts += [_held(site, cluster, unless_queued) for cluster in site.enforced]
+    for name, rules in numbered(OBJECT, packed(((alert, alert) for alert in alerts), ANNOTATION)):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
         yield manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata(name, site.argo.namespace), spec=spec)
     dashboard = {f"{NAME}.json": json.dumps(_dashboard(), indent=1) + "\n"}
@@ -54,8 +53,8 @@ def build(site: Site) -> Iterator[Manifest]:
 
 
 def _metadata(site: Site, **labels: str) -> Manifest:
-    found = metadata(OBJECT, site.argo.namespace)
-    return found | {"labels": found["labels"] | labels}
+    common = metadata(OBJECT, site.argo.namespace)
+    return common | {"labels": common["labels"] | labels}
 
 
 def _alerts() -> Iterator[Manifest]:
@@ -104,7 +103,8 @@ def _failed_within_the_hour() -> str:
     `increase` alone would miss the first failure, because the counter first appears with the value 1. So the query also
     matches new counters, but not those that only reappear after a gap in scraping.
     """
-    recent, earlier = f"last_over_time({FAILED}[1h])", f"last_over_time({FAILED}[7d] offset 1h)"
+    recent = f"last_over_time({FAILED}[1h])"
+    earlier = f"last_over_time({FAILED}[7d] offset 1h)"
     reset = f"(last_over_time({FAILED}[7d]) unless {FAILED}) and on (job, instance) up == 1"
     return "\nor\n".join(
         (
@@ -134,7 +134,8 @@ def _held(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     The alert detects repeated rejections by the admission policy: a blocked controller retries at least every 17
     minutes. A single rejection never fires it, because `for` is longer than the query's time range.
     """
-    namespace, name = cluster.namespace, cluster.name
+    namespace = cluster.namespace
+    name = cluster.name
     rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
     renewed = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
     expiry = _with_expiry(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
@@ -178,7 +179,8 @@ def _waiting(site: Site) -> str:
     The query matches each Lease to a running `wait` pod by the Workflow's name. That name is part of both the Lease's
     holder (NAMESPACE/WORKFLOW/UID) and the pod's name (WORKFLOW-TEMPLATE-HASH).
     """
-    namespace, pod = site.argo.namespace, f"(.+)-{WAIT}-[0-9]+"
+    namespace = site.argo.namespace
+    pod = f"(.+)-{WAIT}-[0-9]+"
     holders = f'kube_lease_owner{{lease=~"{lease_name(".+")}"}}'
     pods = f'kube_pod_status_phase{{namespace="{namespace}",pod=~"{pod}",phase="Running"}} == 1'
     return (

@@ -27,13 +27,13 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     """Return the RBAC rules that the precondition probes need, keyed by namespace, or by CLUSTER_WIDE for the
     ClusterRole.
     """
-    found: dict[str, dict[Rule, None]] = {}
+    by_namespace: dict[str, dict[Rule, None]] = {}
     for cluster in site.enforced:
         if not parse_probes(site.preconditions_of(cluster).probes).keys() - PER_MACHINE.keys():
             continue  # the probes of volumes read only the workload cluster
         for namespace, rule in _needed(site, cluster):
-            found.setdefault(namespace, {})[rule] = None
-    return {namespace: tuple(each) for namespace, each in found.items()}
+            by_namespace.setdefault(namespace, {})[rule] = None
+    return {namespace: tuple(needed) for namespace, needed in by_namespace.items()}
 
 
 def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
@@ -43,7 +43,7 @@ def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     yield from ((cluster.namespace, rule) for rule in of_templates(site, cluster))
     if site.preconditions_of(cluster).hosts:
         yield from _hosts(cluster)
-    if site.preconditions.images and any(each.machines == "MetalMachine" for each in cluster.infrastructure):
+    if site.preconditions.images and any(provider.machines == "MetalMachine" for provider in cluster.infrastructure):
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
     if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:
         # A Role could not be applied where the provider's namespace has another name.
@@ -58,9 +58,11 @@ def of_templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
     """
     adapter = site.adapter_of(cluster)
     yield Rule(BOOTSTRAP, (adapter.bootstrap_template.plural if adapter else "kubeadmconfigtemplates",), _LIST)
-    for each in cluster.infrastructure:
-        kinds = (each.templates, *(["Metal3DataTemplate"] if each.machines == "Metal3Machine" else []))
-        yield Rule(each.group, tuple(map(pluralized, kinds)), _LIST)
+    for provider in cluster.infrastructure:
+        kinds = [provider.templates]
+        if provider.machines == "Metal3Machine":
+            kinds.append("Metal3DataTemplate")
+        yield Rule(provider.group, tuple(map(pluralized, kinds)), _LIST)
 
 
 def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
@@ -70,7 +72,7 @@ def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     Servers can hold BMC passwords, so no other precondition grants that right; they use it if it is there.
     For Metal3, only BareMetalHosts are added, because the runner's own Role already covers Metal3Machines.
     """
-    kinds = {(each.group, each.machines) for each in cluster.infrastructure}
+    kinds = {(provider.group, provider.machines) for provider in cluster.infrastructure}
     if (INFRASTRUCTURE, "MetalMachine") in kinds:
         yield CLUSTER_WIDE, Rule(SIDERO, ("servers", "serverclasses"), _LIST)
         yield CLUSTER_WIDE, Rule(INFRASTRUCTURE, ("serverbindings", "metalmachines"), _LIST)

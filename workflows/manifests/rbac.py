@@ -5,6 +5,7 @@ namespace, and a ClusterRole only for preconditions that list cluster-scoped kin
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from guards.kube.access import (
     BACKSTOP_RUN_RULES,
@@ -59,13 +60,13 @@ def build(site: Site) -> list[Manifest]:
     """Return all the objects of the generated rbac.yaml: the ServiceAccounts first, then the Roles
     and their bindings.
     """
-    granted = list(grants(site))
-    accounts = dict.fromkeys(account for _, _, _, holders in granted for account in holders)
-    created = [account for account in accounts if account not in users_accounts(site)]
-    return [
-        *(_service_account(site, account) for account in created),
-        *(part for grant in granted for part in _role_and_binding(site, *grant)),
-    ]
+    accounts: list[str] = []
+    roles: list[Manifest] = []
+    for name, namespace, rules, holders in grants(site):
+        accounts += holders
+        roles += _role_and_binding(site, name, namespace, rules, holders)
+    created = [account for account in dict.fromkeys(accounts) if account not in users_accounts(site)]
+    return [*(_service_account(site, account) for account in created), *roles]
 
 
 def _service_account(site: Site, name: str) -> Manifest:
@@ -185,7 +186,7 @@ def _of_the_guards(site: Site) -> Iterator[Grant]:
     yield from _of_the_settings(site, GUARDS)
     for namespace in site.namespaces:
         machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
-        providers = tuple(kind for adapter in site.adapters_in(namespace) for kind in adapter.granted)
+        providers = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
         polled = read_only(cluster_rules(machines, (), providers=providers))
         for name, clusters in numbered(GUARDS, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
             rules = list(polled)
@@ -195,7 +196,8 @@ def _of_the_guards(site: Site) -> Iterator[Grant]:
             if permits := tuple(permit_name(cluster.name) for cluster in enforced):
                 rules.append(Rule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), ("get",), permits))
             if site.preconditions.references:
-                rules += (rule for cluster in enforced for rule in preconditions.of_templates(site, cluster))
+                for cluster in enforced:
+                    rules += preconditions.of_templates(site, cluster)
             yield name, namespace, tuple(dict.fromkeys(rules)), (GUARDS,)
 
 

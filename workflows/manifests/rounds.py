@@ -8,7 +8,7 @@ from hera.workflows.parameter import Parameter
 
 from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
-from workflows.manifests.expressions import TOLERATED, given, inputs, output_of, outputs, pasted
+from workflows.manifests.expressions import TOLERATED, forwarded, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps
 from workflows.manifests.steps import EXPECTS_MORE, OWN, RETRY, output, script
 from workflows.site import Site
@@ -25,7 +25,8 @@ hold 4,095 batches, more than fit into a Workflow.
 _BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
 _GIVEN = f"inputs.parameters.{ROUND}"
 _ROUNDS = [f"{ROUND}-{letter}" for letter in "abcdefghij"[:BATCH]]
-_MORE, _REST = "more", "rest"
+_MORE = "more"
+_REST = "rest"
 
 _HAS_BEGUN = f"steps['{_ROUNDS[0]}'].status != 'Skipped'"
 """False if `next` found no round, or failed. No further batch may follow then, or the loop would spin."""
@@ -46,7 +47,8 @@ def rounds(site: Site) -> Steps:
     It runs in parallel with the step that supervises the rollout, and stops when that step ends. That step decides what
     a failure means, so a batch never fails. After a failed round, the next batch starts with a `next` pod.
     """
-    first, one = _pod(site, NEXT, [name for name in FIELDS if name not in _calls(*_BEFORE)]), _round(site)
+    first = _pod(site, NEXT, [name for name in FIELDS if name not in _calls(*_BEFORE)])
+    single_round = _round(site)
     optional = [Parameter(name=ROUND, default=""), Parameter(name="levels", default=str(LEVELS))]
     with Steps(name=ROUNDS, inputs=[*inputs("id", "scope"), *optional]) as batch:
         Step(name=NEXT, template=first, arguments=_of_pod("0"), when=pasted(f"{_GIVEN} == ''"), continue_on=TOLERATED)
@@ -54,8 +56,8 @@ def rounds(site: Site) -> Steps:
         for name in _ROUNDS:
             Step(
                 name=name,
-                template=one,
-                arguments={ROUND: pasted(following), "position": _field(following, NUMBER), **given("id", "scope")},
+                template=single_round,
+                arguments={ROUND: pasted(following), "position": _field(following, NUMBER), **forwarded("id", "scope")},
                 when=pasted(f"({following}) not in ['', '{NO_ROUND}']"),
                 continue_on=TOLERATED,
             )
@@ -71,7 +73,11 @@ def _deeper(name: str, following: str, when: str) -> None:
     """Add a step that runs a further batch, from the round `following` on."""
     arguments = {ROUND: pasted(following), "levels": pasted("asInt(inputs.parameters.levels) - 1")}
     Step(
-        name=name, template=ROUNDS, arguments=arguments | given("id", "scope"), when=pasted(when), continue_on=TOLERATED
+        name=name,
+        template=ROUNDS,
+        arguments=arguments | forwarded("id", "scope"),
+        when=pasted(when),
+        continue_on=TOLERATED,
     )
 
 
@@ -97,10 +103,10 @@ def _round(site: Site) -> Steps:
         inputs=inputs("position", ROUND, "id", "scope"),
         outputs=outputs(round=output_of(MACHINE, ROUND)),
         title="round-{{inputs.parameters.position}}",
-    ) as one:
-        arguments = {name: _field(_GIVEN, name) for name in fields} | given("id", "scope")
+    ) as single_round:
+        arguments = {name: _field(_GIVEN, name) for name in fields} | forwarded("id", "scope")
         Step(name=MACHINE, template=machine, arguments=arguments)
-    return one
+    return single_round
 
 
 def _machine(site: Site, fields: list[str]) -> Steps:
@@ -135,14 +141,14 @@ def _machine(site: Site, fields: list[str]) -> Steps:
 
 
 def _of_pod(number: str) -> dict[str, str]:
-    return {"round": number, "sequence": "{{inputs.parameters.id}}", **given("scope")}
+    return {"round": number, "sequence": "{{inputs.parameters.id}}", **forwarded("scope")}
 
 
 def _pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
     cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
     fixed = [Parameter(name=key, value=value) for key, value in (cluster | OWN | {"chained": "true"}).items()]
-    asked = inputs("round", "sequence", "scope", *(["stage"] if name == STAGE else []))
-    written = [output(each, "") for each in (*results, ROUND)]
+    passed = inputs("round", "sequence", "scope", *(["stage"] if name == STAGE else []))
+    written = [output(result, "") for result in (*results, ROUND)]
     return script(
-        site, ROUND, [*asked, *fixed], name=name, title=title, outputs=written, retry_strategy=RETRY, **EXPECTS_MORE
+        site, ROUND, [*passed, *fixed], name=name, title=title, outputs=written, retry_strategy=RETRY, **EXPECTS_MORE
     )

@@ -30,14 +30,14 @@ def site_values(site: Site) -> str:
     The steps use these values for the parameters that a run leaves unset.
     """
     known = values_by_cluster(site)
-    same_soak = {f"{each.namespace}/{each.name}" for each in site.clusters if site.soak and not each.soak}
+    same_soak = {f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if site.soak and not cluster.soak}
     return as_yaml(known, same_soak) if any(known.values()) else ""
 
 
 def values_of_all(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
     differing = {knob.name: default_of(site, knob) or "" for knob in ASKED if differs(site, knob)}
-    of_all = differing | _told(site.notify) | site.windows_of_runs
+    of_all = differing | _notify_parameters(site.notify) | site.windows_of_runs
     if site.waits:
         of_all["deadline"] = site.argo.deadline
     return of_all
@@ -48,11 +48,12 @@ def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
 
     The key "" holds the defaults for all clusters.
     """
-    of_each = {
-        f"{each.namespace}/{each.name}": site.own_parameters(each) | _told(each.notify) for each in site.clusters
-    }
-    return {"": values_of_all(site), **{name: own for name, own in of_each.items() if own}}
+    by_cluster = {"": values_of_all(site)}
+    for cluster in site.clusters:
+        if values := site.own_parameters(cluster) | _notify_parameters(cluster.notify):
+            by_cluster[f"{cluster.namespace}/{cluster.name}"] = values
+    return by_cluster
 
 
-def _told(notify: Notification | None) -> dict[str, str]:
+def _notify_parameters(notify: Notification | None) -> dict[str, str]:
     return {"notify": notify.receiver, "notifySecret": notify.secret} if notify else {}

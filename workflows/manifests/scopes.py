@@ -27,13 +27,14 @@ from guards.shared.suspension import (
     WAIT,
     WAITING,
 )
-from workflows.manifests.expressions import all_of, given, inputs, output_of, outputs, pasted
+from workflows.manifests.expressions import all_of, forwarded, inputs, output_of, outputs, pasted
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.rounds import rounds
 from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline
 from workflows.site import Site
 
-AGAIN, DECISION = "again", "decision"
+AGAIN = "again"
+DECISION = "decision"
 """Names of an input and an output of the Argo templates that roll out the control plane or the workers.
 
 The input `again` is true if the template is restarting after a wait, such as for an approval. The output `decision`
@@ -67,14 +68,14 @@ def supervised(site: Site, checks: Script) -> Sequence[Script | Steps]:
     """
 
     def supervisor(name: str) -> Script:
-        asks_to_wait = [output(each, "") for each in suspension.OUTPUTS if site.suspends]
+        asks_to_wait = [output(key, "") for key in suspension.OUTPUTS if site.suspends]
         return step(site, name, summary(), timeline(), *asks_to_wait, acts=True, **EXPECTS_MORE)
 
     supervisors = [supervisor(name) for name in SCOPES]
     if not site.enforced:
         return supervisors
     shared = Shared(checks, rounds(site), _waiting(site) if site.suspends else None)
-    return [_scope(site, each, shared) for each in supervisors]
+    return [_scope(site, template, shared) for template in supervisors]
 
 
 def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
@@ -86,25 +87,26 @@ def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
     work = _work(site, supervisor, shared)
     if not (shared.waiting or site.max_concurrent_clusters):
         return work
-    name, first = f"roll-{supervisor.name}", QUEUE if site.max_concurrent_clusters else "roll"
+    name = f"roll-{supervisor.name}"
+    first = QUEUE if site.max_concurrent_clusters else "roll"
     last = _decision_of(*([CONTINUE, WAIT] if shared.waiting else []), first)
     with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=last)) as roll:
         with roll.parallel():
-            Step(name=first, template=work, arguments=given(ENFORCED, AGAIN), when=_in_mode(site, "!="))
+            Step(name=first, template=work, arguments=forwarded(ENFORCED, AGAIN), when=_in_mode(site, "!="))
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
                 Step(name="watch", template=supervisor, when=_in_mode(site, "=="))
         if shared.waiting:
-            asked = {each: pasted(output_of(first, each)) for each in suspension.OUTPUTS}
+            request = {key: pasted(output_of(first, key)) for key in suspension.OUTPUTS}
             Step(
                 name=WAIT,
                 template=shared.waiting,
-                arguments=asked | {"id": f"{{{{steps.{first}.id}}}}"},
+                arguments=request | {"id": f"{{{{steps.{first}.id}}}}"},
                 when=pasted(f"({output_of(first, SUSPEND)}) != ''"),
             )
             Step(
                 name=CONTINUE,
                 template=name,
-                arguments=given(ENFORCED) | {AGAIN: "true"},
+                arguments=forwarded(ENFORCED) | {AGAIN: "true"},
                 when=pasted(f"steps.{WAIT}.status == 'Succeeded' && ({output_of(WAIT, DECISION)}) == 'roll'"),
             )
     return roll
@@ -199,7 +201,7 @@ def _waiting(site: Site) -> Steps:
         Step(
             name=APPROVAL,
             template=approval,
-            arguments=given(REASON, KEY, "id") | {"run": "{{workflow.uid}}"},
+            arguments=forwarded(REASON, KEY, "id") | {"run": "{{workflow.uid}}"},
             when=f"'{{{{inputs.parameters.{SUSPEND}}}}}' == '{INDEFINITE}'",
         )
     return wait

@@ -56,10 +56,12 @@ def config_maps(site: Site) -> list[Manifest]:
         manifest(
             "v1",
             "ConfigMap",
-            metadata(settings_name(each.namespace, each.name), site.argo.namespace, labels=PART_OF | _READ_BY_ARGO),
-            data=_inputs(known[""] | known.get(f"{each.namespace}/{each.name}", {})),
+            metadata(
+                settings_name(cluster.namespace, cluster.name), site.argo.namespace, labels=PART_OF | _READ_BY_ARGO
+            ),
+            data=_inputs(known[""] | known.get(f"{cluster.namespace}/{cluster.name}", {})),
         )
-        for each in site.clusters
+        for cluster in site.clusters
     ]
 
 

@@ -30,12 +30,15 @@ def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] 
     `values` maps each cluster's NAMESPACE/NAME to its parameters. The key "" holds the defaults. The clusters in
     `same_soak` use the global soak time, which is written once and shared through a YAML anchor.
     """
-    document = {
-        cluster or DEFAULTS: {name: _structure(name, text) for name, text in own.items()}
-        for cluster, own in values.items()
-        if own or len(values) == 1
-    }
-    heirs = [own["canary"][DEFAULTS] for cluster, own in document.items() if cluster in same_soak and "canary" in own]
+    document = {}
+    heirs = []
+    for cluster, parameters in values.items():
+        if not parameters and len(values) > 1:
+            continue
+        settings = {name: _structure(name, text) for name, text in parameters.items()}
+        document[cluster or DEFAULTS] = settings
+        if cluster in same_soak and "canary" in settings:
+            heirs.append(settings["canary"][DEFAULTS])
     if len(heirs) > 1:
         for heir in heirs:
             heir["soak"] = _Verbatim(f"&soak {_scalar(heir['soak'])}" if heir is heirs[0] else "*soak")
@@ -48,8 +51,10 @@ def _structure(name: str, text: str) -> Any:
     if name == "canary" and text:
         pools = json.loads(text)
         shared = pools.pop("")
-        own = {key: {k: v for k, v in pool.items() if shared.get(k) != v} for key, pool in pools.items()}
-        return {DEFAULTS: shared} | own
+        by_pool = {DEFAULTS: shared}
+        for pool, settings in pools.items():
+            by_pool[pool] = {key: value for key, value in settings.items() if shared.get(key) != value}
+        return by_pool
     if name in ("checks", "storage", "volumes") and text:
         return json.loads(text, object_hook=lambda row: {_camel(key): value for key, value in row.items()})
     if name == "hooks" and text:
@@ -92,6 +97,6 @@ def _scalar(text: str) -> str:
     return '"' + re.sub(rf'["\\]|{_UNSAFE}', _escape, text) + '"'
 
 
-def _escape(found: re.Match[str]) -> str:
-    code = ord(found[0])
-    return _ESCAPES.get(found[0]) or (f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}")
+def _escape(match: re.Match[str]) -> str:
+    code = ord(match[0])
+    return _ESCAPES.get(match[0]) or (f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}")

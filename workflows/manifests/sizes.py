@@ -63,17 +63,17 @@ def numbered(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
     return ((name if number == 1 else f"{name}-{number}", part) for number, part in enumerate(parts, start=1))
 
 
-def excess(found: Manifest) -> str:
+def excess(manifest: Manifest) -> str:
     """Return a message describing the size limit that this manifest exceeds, or "" if it exceeds none."""
-    actual = size(found)
+    actual = size(manifest)
     if actual > ANNOTATION:
         return f"has {actual:,} bytes; kubectl apply can store {ANNOTATION:,}"
-    if found["kind"] in ("Sensor", "EventSource") and actual > ENVIRONMENT:
+    if manifest["kind"] in ("Sensor", "EventSource") and actual > ENVIRONMENT:
         return f"has {actual:,} bytes; its pod cannot start with more than {ENVIRONMENT:,}"
-    if found["kind"] == "ValidatingAdmissionPolicy":
-        longest = max((len(each["expression"]) for each in found["spec"].get("variables", ())), default=0)
+    if manifest["kind"] == "ValidatingAdmissionPolicy":
+        longest = max((len(variable["expression"]) for variable in manifest["spec"].get("variables", ())), default=0)
         if longest > EXPRESSION:
             return f"has an expression of {longest:,} characters; CEL accepts {EXPRESSION:,}"
-    if found["kind"] == "ConfigMap" and (values := size(found["data"].get("siteValues"))) > SETTINGS:
+    if manifest["kind"] == "ConfigMap" and (values := size(manifest["data"].get("siteValues"))) > SETTINGS:
         return f"has {values:,} bytes of settings; a step can be given {SETTINGS:,}"
     return ""

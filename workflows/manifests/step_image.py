@@ -82,8 +82,8 @@ def may_have(module: str) -> bool:
     """Return whether some build of the step image has a module, judged by the package that it is in."""
     if _is_in(module, LEFT_OUT):
         return False
-    ours = any(_is_in(module, each) or _is_in(each, module) for each in _OURS)
-    return ours or is_standard(module) or module.partition(".")[0] in OF_SOME_BUILDS
+    is_shipped = any(_is_in(module, package) or _is_in(package, module) for package in _OURS)
+    return is_shipped or is_standard(module) or module.partition(".")[0] in OF_SOME_BUILDS
 
 
 def _is_private(name: str) -> bool:

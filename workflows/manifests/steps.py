@@ -130,7 +130,8 @@ def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Scrip
 
 
 def _resources(site: Site) -> Resources:
-    requests, limits = site.pod_template.resources.requests, site.pod_template.resources.limits
+    requests = site.pod_template.resources.requests
+    limits = site.pod_template.resources.limits
     return Resources(
         cpu_request=requests.cpu, memory_request=requests.memory, cpu_limit=limits.cpu, memory_limit=limits.memory
     )
@@ -141,7 +142,7 @@ def pod(site: Site) -> dict[str, Any]:
     eviction from a lost Node.
     """
     wanted = site.pod_template
-    tolerated = [models.Toleration.model_validate(each.model_dump(by_alias=True)) for each in wanted.tolerations]
+    tolerated = [models.Toleration.model_validate(entry.model_dump(by_alias=True)) for entry in wanted.tolerations]
     return {
         "node_selector": wanted.node_selector or None,
         "image_pull_secrets": [secret.name for secret in wanted.image_pull_secrets] or None,
@@ -270,7 +271,7 @@ def backstop_volumes(
 
 
 def _numbered(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
-    return [_secret(f"{prefix}-{number}", f"{folder}/{each}", each) for number, each in enumerate(secrets, start=1)]
+    return [_secret(f"{prefix}-{number}", f"{folder}/{name}", name) for number, name in enumerate(secrets, start=1)]
 
 
 def _secret(name: str, path: str, secret: str) -> SecretVolume:

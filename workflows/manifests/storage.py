@@ -46,7 +46,7 @@ def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manif
             "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
         }
 
-    found: Manifest = {
+    manifest: Manifest = {
         "inputs": {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", encoded)]},
         "container": container(phase.value, "reader", *(["changer"] if hook.changes else [])),
         "volumes": [
@@ -55,20 +55,20 @@ def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manif
         ],
     }
     if verifies:
-        found["initContainers"] = [{"name": ACCESS, **container(ACCESS, "reader", "changer")}]
+        manifest["initContainers"] = [{"name": ACCESS, **container(ACCESS, "reader", "changer")}]
     if phase is Phase.BEFORE_MACHINE:
-        found["outputs"] = _output("result")
+        manifest["outputs"] = _output("result")
     if phase is Phase.AFTER_MACHINE:
-        found["outputs"] = _output(refusal.OUTPUT)
-    return found
+        manifest["outputs"] = _output(refusal.OUTPUT)
+    return manifest
 
 
 def trial(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest:
     """Return the template of a storage step's trial, which never has the kubeconfig that may change anything."""
-    found = template(site, phase, hook.model_copy(update={"changes": False, "later_changes": False}), encoded)
-    found["container"]["command"].insert(-1, TRIAL)
+    manifest = template(site, phase, hook.model_copy(update={"changes": False, "later_changes": False}), encoded)
+    manifest["container"]["command"].insert(-1, TRIAL)
     account = {"serviceAccountName": hook.account, "automountServiceAccountToken": True}
-    return found | {"outputs": _output("result")} | account
+    return manifest | {"outputs": _output("result")} | account
 
 
 def _output(name: str) -> Manifest:

@@ -28,7 +28,7 @@ def image(site: Site) -> str | None:
     """
     adapters = filter(None, map(site.adapter_of, site.enforced))
     wanted = site.preconditions.talosctl
-    return wanted.reference if wanted and any(each.uses_talos for each in adapters) else None
+    return wanted.reference if wanted and any(adapter.uses_talos for adapter in adapters) else None
 
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:
@@ -37,7 +37,7 @@ def with_talosctl(site: Site, template: Manifest) -> Manifest:
     """
     if (reference := image(site)) is None:
         return template
-    steps = [with_sidecar(each, reference) if _evaluates(each) else each for each in template["spec"]["templates"]]
+    steps = [with_sidecar(step, reference) if _evaluates(step) else step for step in template["spec"]["templates"]]
     return template | {"spec": template["spec"] | {"templates": steps}}
 
 
@@ -46,7 +46,8 @@ def _evaluates(step: Manifest) -> bool:
 
 
 def with_sidecar(step: Manifest, reference: str) -> Manifest:
-    script, mount = step["script"], {"name": _NAME, "mountPath": TALOSCTL_FOLDER}
+    script = step["script"]
+    mount = {"name": _NAME, "mountPath": TALOSCTL_FOLDER}
     resources = script["resources"]
     sidecar = {
         "name": _NAME,

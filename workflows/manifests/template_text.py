@@ -41,8 +41,9 @@ def as_text(manifest: Manifest) -> str:
     """Return the YAML of a WorkflowTemplate."""
     head = {key: value for key, value in manifest.items() if key != "spec"}
     spec = {key: value for key, value in manifest["spec"].items() if key != "templates"}
-    writer, comments = _Writer(), captions.of_templates(manifest)
-    lines = [_Line(f"# {each}") for each in captions.legend(manifest)]
+    writer = _Writer()
+    comments = captions.of_templates(manifest)
+    lines = [_Line(f"# {sentence}") for sentence in captions.legend(manifest)]
     lines += [*writer.block(head, "", owner=""), _Line("spec:"), *writer.block(spec, "  ", owner="")]
     lines.append(_Line("  templates:"))
     for template in manifest["spec"]["templates"]:
@@ -59,10 +60,15 @@ class _Writer:
         self._anchors: set[str] = set()
 
     def block(self, part: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
+        lines = []
         if isinstance(part, dict):
             owner = owner and str(part.get("name") or owner)
-            return [line for key, value in part.items() for line in self._entry(key, value, indent, owner)]
-        return [line for item in part for line in self._item(item, indent, owner)]
+            for key, value in part.items():
+                lines += self._entry(key, value, indent, owner)
+        else:
+            for item in part:
+                lines += self._item(item, indent, owner)
+        return lines
 
     def _item(self, item: Any, indent: str, owner: str) -> list[_Line]:
         line = _Line(f"{indent}-")
@@ -74,7 +80,7 @@ class _Writer:
         line = _Line(f"{indent}{_scalar(key, in_flow=False)}:")
         owner = "" if key in _FLOW_OF_CONTROL else owner
         if key == "when" and isinstance(value, str) and (conditions := _conditions(value, line.head)):
-            return [_Line(line.head, ">-"), *(_Line(f"{indent}  {each}") for each in conditions)]
+            return [_Line(line.head, ">-"), *(_Line(f"{indent}  {condition}") for condition in conditions)]
         identity = json.dumps([key, value], sort_keys=True)
         if owner and identity in self._written:
             return [_Line(line.head, f"*{self._anchor(*self._written[identity])}")]
@@ -87,7 +93,7 @@ class _Writer:
         """Put the value, or its start, on `line`. Return that line and those below it."""
         if isinstance(value, str) and _fits_a_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
-            return [line, *(_Line(each and f"{indent}  {each}") for each in value.splitlines())]
+            return [line, *(_Line(text and f"{indent}  {text}") for text in value.splitlines())]
         line.value = _one_line(value, line.head) if _is_collection(value) else _scalar(value, in_flow=False)
         if line.value:
             return [line]
@@ -99,7 +105,7 @@ class _Writer:
     def _anchor(self, line: _Line, name: str) -> str:
         if not line.anchor:
             candidates = chain([name], (f"{name}-{number}" for number in count(2)))
-            line.anchor = next(each for each in candidates if each not in self._anchors)
+            line.anchor = next(candidate for candidate in candidates if candidate not in self._anchors)
             self._anchors.add(line.anchor)
         return line.anchor
 

@@ -25,7 +25,8 @@ _PYTHON = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
 _INSTALLS = re.compile(r"sys\.path|addsitedir|\bpip\b")
 _CONDITIONAL = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
 
-_VOLUME, _NOTHING = "capi-rollout-trial", "/var/run/capi-rollout-trial/nothing"
+_VOLUME = "capi-rollout-trial"
+_NOTHING = "/var/run/capi-rollout-trial/nothing"
 _COPY = f"""\
 import shutil
 loader = next(line.split()[-1] for line in open("/proc/self/maps") if "/ld-" in line)
@@ -71,7 +72,7 @@ def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifes
     text = re.sub(r"\{\{ *retries *\}\}", "0", text)
     trial: Manifest = json.loads(text)
     if called:
-        results = [each for each in hook.get("outputs", {}).get("parameters", []) if each["name"] == "result"]
+        results = [output for output in hook.get("outputs", {}).get("parameters", []) if output["name"] == "result"]
         return Method.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
     if not trial.keys() & {"script", "container", "containerSet"} or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
         return Method.OPAQUE, {}
@@ -99,10 +100,11 @@ def _drop_unused_values(trial: Manifest) -> None:
     """
     main = trial.get("container") or trial.get("script", {})
     if "env" in main and "$(" not in json.dumps(trial):
-        main["env"] = [each for each in main["env"] if not _is_a_value(each)]
+        main["env"] = [variable for variable in main["env"] if not _is_a_value(variable)]
     used = _INPUT.findall(json.dumps(trial))
     if all(used) and (declared := trial.get("inputs", {}).get("parameters")):
-        trial["inputs"]["parameters"] = [each for each in declared if each.keys() != {"name"} or each["name"] in used]
+        kept = [parameter for parameter in declared if parameter.keys() != {"name"} or parameter["name"] in used]
+        trial["inputs"]["parameters"] = kept
     for owner, key in ((main, "env"), (trial.get("inputs", {}), "parameters"), (trial, "inputs")):
         if not owner.get(key):
             owner.pop(key, None)
@@ -114,17 +116,21 @@ def _is_a_value(variable: Manifest) -> bool:
 
 def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
     """Return the (Secret, key) pairs that a template's pod requires, if they are safe to print in a command."""
-    pairs = ((need.name, need.key) for need in needs_of(template) if need.kind == SECRET)
-    return tuple(pair for pair in pairs if all(re.fullmatch(r"[-.\w]+", each) for each in pair))
+    pairs = []
+    for need in needs_of(template):
+        is_printable = all(re.fullmatch(r"[-.\w]+", word) for word in (need.name, need.key))
+        if need.kind == SECRET and is_printable:
+            pairs.append((need.name, need.key))
+    return tuple(pairs)
 
 
 def _do_nothing(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
     mount = {"name": _VOLUME, "mountPath": _NOTHING.rpartition("/")[0]}
-    for each in containers:
+    for container in containers:
         for key in (*_RUNS_CODE, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount
-            each.pop(key, None)
-        each["command"] = [_NOTHING, "--version"]
-        each["volumeMounts"] = [*each.get("volumeMounts", []), dict(mount)]
+            container.pop(key, None)
+        container["command"] = [_NOTHING, "--version"]
+        container["volumeMounts"] = [*container.get("volumeMounts", []), dict(mount)]
     provider = {
         "name": _VOLUME,
         "image": site.image.reference,
@@ -154,16 +160,19 @@ def _imports(node: ast.AST) -> Iterator[str]:
     """Yield the imported modules, except those whose absence the code expects."""
     match node:
         case ast.Import():
-            yield from (each.name for each in node.names)
+            yield from (alias.name for alias in node.names)
         case ast.ImportFrom(level=0, module=str(module)):
-            yield from (module if each.name == "*" else f"{module}.{each.name}" for each in node.names)
-        case ast.Try() if any(
-            not h.type or re.search("Import|NotFound|Exception", ast.unparse(h.type)) for h in node.handlers
-        ):
+            yield from (module if alias.name == "*" else f"{module}.{alias.name}" for alias in node.names)
+        case ast.Try() if any(map(_catches_import_errors, node.handlers)):
             pass
         case ast.If() if _CONDITIONAL.search(ast.unparse(node.test)):
             pass
-        case ast.With() if any(_CONDITIONAL.search(ast.unparse(each)) for each in node.items):
+        case ast.With() if any(_CONDITIONAL.search(ast.unparse(item)) for item in node.items):
             pass
         case _:
-            yield from (module for child in ast.iter_child_nodes(node) for module in _imports(child))
+            for child in ast.iter_child_nodes(node):
+                yield from _imports(child)
+
+
+def _catches_import_errors(handler: ast.ExceptHandler) -> bool:
+    return handler.type is None or bool(re.search("Import|NotFound|Exception", ast.unparse(handler.type)))

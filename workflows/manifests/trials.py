@@ -19,7 +19,7 @@ from guards.shared.trials import (
     trial_name,
 )
 from workflows.manifests import storage, talosctl
-from workflows.manifests.expressions import given, inputs, pasted
+from workflows.manifests.expressions import forwarded, inputs, pasted
 from workflows.manifests.hooks import CALLS, ENCODED, step_of
 from workflows.manifests.isolated import isolated
 from workflows.manifests.key_order import names_first
@@ -39,40 +39,53 @@ OF_THE_SIDECAR = pasted(f"toBase64(toJson(sprig.dict('{SIDECAR}', sprig.dict()))
 
 def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifest]:
     """Return the template `trials` and all that it calls. `built` are the templates of the hooks to try."""
-    tried = list(_of_hooks(site, {each["name"]: each for each in built}, drill))
+    tried = list(_of_hooks(site, {manifest["name"]: manifest for manifest in built}, drill))
     account = DRILLER if drill else RUNNER
-    trials, pods = [trial for trial, _, _ in tried], [template for _, _, template in tried if template]
-    called = [t.name for t in trials if t.method is Method.CALLED and t.name.startswith(Phase.BEFORE_MACHINE.template)]
-    steps_after = [t.name for t in trials if t.method is Method.STORAGE and _is_after_machine(t)]
+    trials = [trial for trial, _, _ in tried]
+    pods = [template for _, _, template in tried if template]
+    called = [trial.name for trial in trials if trial.method is Method.CALLED and _is_before_machine(trial)]
+    steps_after = [trial.name for trial in trials if trial.method is Method.STORAGE and _is_after_machine(trial)]
     tasks = [_task(trial, hook, template, called, steps_after) for trial, hook, template in tried if template]
     if reference := talosctl.image(site):
-        trials.append(sidecar := Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST))
+        sidecar = Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST)
+        trials.append(sidecar)
         pods.append(_named(sidecar, _of_the_sidecar(site, reference, account)))
         tasks.append({"name": SIDECAR, "template": sidecar.template, "when": pasted(f"'{SIDECAR}' in {CALLS}")})
     call = {"parameters": [{"name": CALL}]}
-    passed = {"arguments": {"parameters": [{"name": CALL, "value": given(CALL)[CALL]}]}}
+    passed = {"arguments": {"parameters": [{"name": CALL, "value": forwarded(CALL)[CALL]}]}}
     steps = [{"name": VERDICT, "template": VERDICT, **passed}]
     if tasks:
         steps.append({"name": TRY, "template": TRY, **passed, "continueOn": {"failed": True, "error": True}})
         pods.insert(0, {"name": TRY, "inputs": call, "dag": {"failFast": False, "tasks": tasks}})
     both = {"name": TRIALS, "inputs": call, "failFast": False, "steps": [steps]}
-    return [names_first(each) for each in (both, pinned_step(_verdict(site, trials, drill), account), *pods)]
+    return [names_first(manifest) for manifest in (both, pinned_step(_verdict(site, trials, drill), account), *pods)]
 
 
 def longest(templates: list[Manifest]) -> int:
     """Return the seconds that the slowest trial among these templates may take."""
-    return max((each["activeDeadlineSeconds"] for each in templates if each["name"].startswith(f"{TRY}-")), default=0)
+    pods = [template for template in templates if template["name"].startswith(f"{TRY}-")]
+    return max((pod["activeDeadlineSeconds"] for pod in pods), default=0)
+
+
+def _is_before_machine(trial: Trial) -> bool:
+    return trial.name.startswith(Phase.BEFORE_MACHINE.template)
 
 
 def _of_hooks(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[tuple[Trial, Hook, Manifest]]:
-    listed = [(phase, hook) for phase in Phase for hook in site.hooks_in(phase) if built]
+    if not built:
+        return
+    listed = []
+    for phase in Phase:
+        listed += [(phase, hook) for hook in site.hooks_in(phase)]
     for phase, hook in listed:
         real = built[phase.template_of(hook.name)]
         template: Manifest
         if hook.template_ref:
-            method, template = Method.REFERENCE, {}
+            method = Method.REFERENCE
+            template = {}
         elif isinstance(hook, StorageHook):
-            method, template = Method.STORAGE, storage.trial(site, phase, hook, ENCODED)
+            method = Method.STORAGE
+            template = storage.trial(site, phase, hook, ENCODED)
         else:
             method, template = trial_of(site, real, called=drill and hook.drill)
         seconds = hook.seconds if method is Method.CALLED else min(hook.seconds, LONGEST)
@@ -101,14 +114,19 @@ def _task(trial: Trial, hook: Hook, template: Manifest, before: list[str], stora
     earlier = before + storage_steps if hook.after_storage else before
     if not (earlier and trial.method is Method.CALLED and _is_after_machine(trial)):
         return step_of(hook, template, trial.name)
-    own, prepared = f"{CALLS}['{trial.name}']", ""
+    call = f"{CALLS}['{trial.name}']"
+    prepared = ""
     for name in before:
         task = f"tasks['{name}']"
         result = f"{task}.outputs?.parameters?.result ?? {task}.outputs.result ?? ''"
-        prepared += f"{task}.status == 'Succeeded' && {own}?.{PREPARED_BY} == '{name}' ? ({result}) : "
-    values = f"sprig.set({own} ?? sprig.dict(), 'prepared', {prepared}'')"
-    ended = (" || ".join(f"{name}.{end}" for end in ("Succeeded", "Failed", "Errored", "Skipped")) for name in earlier)
-    return step_of(hook, template, trial.name, values) | {"depends": " && ".join(f"({each})" for each in ended)}
+        prepared += f"{task}.status == 'Succeeded' && {call}?.{PREPARED_BY} == '{name}' ? ({result}) : "
+    values = f"sprig.set({call} ?? sprig.dict(), 'prepared', {prepared}'')"
+    return step_of(hook, template, trial.name, values) | {"depends": " && ".join(map(_has_ended, earlier))}
+
+
+def _has_ended(task: str) -> str:
+    """Return the condition of `depends` that a task has ended, in whichever way."""
+    return f"({task}.Succeeded || {task}.Failed || {task}.Errored || {task}.Skipped)"
 
 
 @isolated
@@ -123,9 +141,9 @@ def _of_the_sidecar(site: Site, reference: str, account: str) -> Manifest:
 def _verdict(site: Site, trials: list[Trial], drill: bool) -> Manifest:
     fixed = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")} | OWN
     fixed |= {"trials": encode_trials(trials), "drill": str(drill).lower()}
-    given = [*inputs(CALL), *(Parameter(name=name, value=value) for name, value in fixed.items())]
+    parameters = [*inputs(CALL), *(Parameter(name=name, value=value) for name, value in fixed.items())]
     more = {} if drill else EXPECTS_MORE
-    return _manifest(script(site, VERDICT, given, outputs=[output(ROWS, "[]")], retry_strategy=RETRY, **more))
+    return _manifest(script(site, VERDICT, parameters, outputs=[output(ROWS, "[]")], retry_strategy=RETRY, **more))
 
 
 def _manifest(step: object) -> Manifest:

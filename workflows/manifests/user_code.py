@@ -23,7 +23,8 @@ class UserFiles:
     """The user's Python files in one folder, each imported only once. `image` is Hera's default in them."""
 
     def __init__(self, folder: Path, image: str) -> None:
-        self._folder, self._image = folder, image
+        self._folder = folder
+        self._image = image
         self._modules: dict[Path, ModuleType] = {}
 
     def attribute(self, location: str) -> Any:
@@ -37,7 +38,8 @@ class UserFiles:
 
     def call(self, location: str, argument: object) -> object:
         """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises Unusable."""
-        function, module = self.attribute(location), self._module(location.rpartition(":")[0])
+        function = self.attribute(location)
+        module = self._module(location.rpartition(":")[0])
         try:
             with _surroundings(module, self._image):
                 return function(argument)
@@ -78,7 +80,7 @@ def _imported(path: Path, image: str) -> ModuleType:
 
 
 def _where(error: BaseException, path: Path) -> str:
-    lines = [each.lineno for each in traceback.extract_tb(error.__traceback__) if each.filename == str(path)]
+    lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]
     return f"{path}:{lines[-1]}" if lines else str(path)
 
 
@@ -106,13 +108,17 @@ def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
     """Let the hook file import sibling modules, and unload them afterwards, because another folder may use the same
     names.
     """
-    path, loaded, no_bytecode = list(sys.path), set(sys.modules), sys.dont_write_bytecode
+    path = list(sys.path)
+    loaded = set(sys.modules)
+    no_bytecode = sys.dont_write_bytecode
     sys.path.insert(0, str(folder))
-    sys.modules[module.__name__], sys.dont_write_bytecode = module, True
+    sys.modules[module.__name__] = module
+    sys.dont_write_bytecode = True
     try:
         yield
     finally:
-        sys.path[:], sys.dont_write_bytecode = path, no_bytecode
+        sys.path[:] = path
+        sys.dont_write_bytecode = no_bytecode
         for name in set(sys.modules) - loaded:
             file = Path(getattr(sys.modules[name], "__file__", None) or "")
             if file.parent == folder or file.is_relative_to(folder / name.partition(".")[0]):

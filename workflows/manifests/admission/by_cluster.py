@@ -43,8 +43,8 @@ class GatedDelete:
 
 def provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
     alike: dict[GatedDelete, list[str]] = {}
-    for each in deletes:
-        alike.setdefault(replace(each, cluster=""), []).append(each.cluster)
+    for delete in deletes:
+        alike.setdefault(replace(delete, cluster=""), []).append(delete.cluster)
     return "\n|| ".join(gate.expression(is_one_of(names, clusters)) for gate, names in alike.items())
 
 
@@ -61,7 +61,7 @@ def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
 
 
 def or_exempt(pools: Sequence[str]) -> str:
-    listed = "[{}]".format(", ".join(f"'{each}'" for each in pools))
+    listed = "[{}]".format(", ".join(f"'{pool}'" for pool in pools))
     return f"""\
 // Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
 || (request.kind.kind == 'Machine' ? ['control-plane']

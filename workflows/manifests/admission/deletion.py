@@ -32,7 +32,8 @@ def name(namespace: str) -> str:
 
 def allow_command(namespace: str, cluster: str, uid: str = "") -> str:
     """Return the command that admits the deletion of a Cluster. Without `uid`, the command looks it up."""
-    kubectl, target = f"kubectl -n {namespace}", f"{CLUSTER.resource} {cluster}"
+    kubectl = f"kubectl -n {namespace}"
+    target = f"{CLUSTER.resource} {cluster}"
     uid = uid or f"$({kubectl} get {target} -o jsonpath={{.metadata.uid}})"
     return f"{kubectl} annotate --overwrite {target} {ALLOWED}={uid}"
 

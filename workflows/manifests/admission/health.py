@@ -57,7 +57,8 @@ if hint and not paused and (%s) then
 end
 return result
 """
-_ROLLING_OUT, _SURPLUS = 'conditions.RollingOut == "True"', "(status.replicas or 0) > (obj.spec.replicas or 1)"
+_ROLLING_OUT = 'conditions.RollingOut == "True"'
+_SURPLUS = "(status.replicas or 0) > (obj.spec.replicas or 1)"
 _PENDING = {
     MACHINE_DEPLOYMENT: _ROLLING_OUT,
     TALOS_CONTROL_PLANE: f'conditions.MachinesSpecUpToDate == "False" or {_SURPLUS}',
@@ -87,11 +88,11 @@ def checks(site: Site) -> dict[Kind, str]:
     object that it checks.
     """
     adapters = filter(None, map(site.adapter_of, site.clusters))
-    others = {KINDS[each.kind.name] for each in adapters if each.kind.name != TALOS_CONTROL_PLANE.name}
-    found = CHECKS | dict.fromkeys(sorted(others, key=str), CONTROL_PLANE_HEALTH)
+    others = {KINDS[adapter.kind.name] for adapter in adapters if adapter.kind.name != TALOS_CONTROL_PLANE.name}
+    by_kind = CHECKS | dict.fromkeys(sorted(others, key=str), CONTROL_PLANE_HEALTH)
     if not site.enforced:
-        return found
-    return {kind: _with_hints(site, kind, check) for kind, check in found.items()} | {ROLLOUT_PERMIT: _PERMIT}
+        return by_kind
+    return {kind: _with_hints(site, kind, check) for kind, check in by_kind.items()} | {ROLLOUT_PERMIT: _PERMIT}
 
 
 def _with_hints(site: Site, kind: Kind, check: str) -> str:
@@ -108,22 +109,26 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
     if len(site.enforced) > LISTED:
         hint = _hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
         return function + _ADD_HINT % (f'cluster and "If this cluster is in enforce mode: {hint}"', pending)
-    hints = "".join(
-        f'  ["{each.namespace}/{each.name}"] = {json.dumps(_hint(site, each.namespace, each.name, scope))},\n'
-        for each in site.enforced
-    )
+    hints = ""
+    for cluster in site.enforced:
+        hint = _hint(site, cluster.namespace, cluster.name, scope)
+        hints += f'  ["{cluster.namespace}/{cluster.name}"] = {json.dumps(hint)},\n'
     return f"local hints = {{\n{hints}}}\n{function}{_ADD_HINT % (_LOOKUP, pending)}"
 
 
 def _held(site: Site) -> str:
     """Return Lua that defines the pools whose scale-down `protect: strict` holds, by cluster. Empty if none."""
-    found = {f"{each.namespace}/{each.name}": strict.held_pools(site, each) for each in site.enforced}
-    if not any(found.values()):
+    by_cluster = {f"{cluster.namespace}/{cluster.name}": strict.held_pools(site, cluster) for cluster in site.enforced}
+    if not any(by_cluster.values()):
         return ""
     if len(site.enforced) > LISTED:
-        found = {"any": HeldPools(("*",))}
-    tables = {key: ", ".join(f'["{each}"] = true' for each in pools.entries) for key, pools in found.items() if pools}
-    return "local held = {{\n{}}}\n{}".format("".join(f'  ["{k}"] = {{{v}}},\n' for k, v in tables.items()), _IS_HELD)
+        by_cluster = {"any": HeldPools(("*",))}
+    rows = ""
+    for key, pools in by_cluster.items():
+        if pools:
+            entries = ", ".join(f'["{entry}"] = true' for entry in pools.entries)
+            rows += f'  ["{key}"] = {{{entries}}},\n'
+    return f"local held = {{\n{rows}}}\n{_IS_HELD}"
 
 
 def _exempt(site: Site, scope: Scope) -> str:
@@ -131,10 +136,14 @@ def _exempt(site: Site, scope: Scope) -> str:
 
     POOL is empty for a control plane.
     """
-    pools = [(each, name) for each in site.enforced for name in each.exempt.machine_deployments]
-    if scope is not Scope.WORKERS:
-        pools = [(each, "") for each in site.enforced if each.exempt.control_plane]
-    return "".join(f'  ["{each.namespace}/{each.name}/{name}"] = true,\n' for each, name in pools)
+    keys = []
+    for cluster in site.enforced:
+        prefix = f"{cluster.namespace}/{cluster.name}/"
+        if scope is Scope.WORKERS:
+            keys += [prefix + name for name in cluster.exempt.machine_deployments]
+        elif cluster.exempt.control_plane:
+            keys.append(prefix)
+    return "".join(f'  ["{key}"] = true,\n' for key in keys)
 
 
 def _hint(site: Site, namespace: str, cluster: str, scope: Scope) -> str:

@@ -14,10 +14,13 @@ from workflows.manifests.admission.by_cluster import GatedDelete
 from workflows.manifests.metadata import PART_OF, SYNC_WAVE, Manifest, manifest
 from workflows.site import Cluster, Site, strict
 
-CRD_FILE, PERMITS_FILE, POLICY_FILE = "gate-crd.yaml", "gate-permits.yaml", "gate-policy.yaml"
+CRD_FILE = "gate-crd.yaml"
+PERMITS_FILE = "gate-permits.yaml"
+POLICY_FILE = "gate-policy.yaml"
 
 _ADMISSION = "admissionregistration.k8s.io/v1"
-_POLICY, _BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
+_POLICY = "ValidatingAdmissionPolicy"
+_BINDING = "ValidatingAdmissionPolicyBinding"
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 _NEVER_PRUNED = {
     _SYNC_OPTIONS: "Prune=false,Delete=false",
@@ -32,14 +35,14 @@ def files(site: Site) -> dict[str, list[Manifest]]:
     if not site.enforced:
         return {}
     gated = dict.fromkeys(cluster.namespace for cluster in site.enforced)
+    policies = [_policy(site, namespace) for namespace in gated]
+    policies += map(_binding, site.enforced)
+    for namespace in gated:
+        policies += protecting(site, namespace)
     return {
         CRD_FILE: [definition()],
         PERMITS_FILE: [permit(site, cluster) for cluster in site.enforced],
-        POLICY_FILE: [
-            *(_policy(site, namespace) for namespace in gated),
-            *map(_binding, site.enforced),
-            *(each for namespace in gated for each in protecting(site, namespace)),
-        ],
+        POLICY_FILE: policies,
     }
 
 
@@ -72,26 +75,28 @@ def permit(site: Site, cluster: Cluster) -> Manifest:
 
 
 def _holds_scale_downs(site: Site, namespace: str) -> bool:
-    return any(strict.held_pools(site, each) for each in site.clusters_in(namespace))
+    return any(strict.held_pools(site, cluster) for cluster in site.clusters_in(namespace))
 
 
 def protecting(site: Site, namespace: str) -> list[Manifest]:
     """Return the admission policies and bindings for a namespace's clusters with `protect`."""
-    clusters = [each.name for each in site.clusters_in(namespace) if site.protects(each)]
+    clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.protects(cluster)]
     if not clusters:
         return []
-    runs, scale, holds = site.argo.namespace, protection.scale_name(namespace), _holds_scale_downs(site, namespace)
+    run_namespace = site.argo.namespace
+    scale = protection.scale_name(namespace)
+    holds = _holds_scale_downs(site, namespace)
     core = site.cluster_api_user
     policies = {
-        protection.policy_name(namespace): protection.spec(runs, namespace, clusters, core, holds=holds),
-        scale: protection.scale_spec(runs, namespace, holds=holds),
+        protection.policy_name(namespace): protection.spec(run_namespace, namespace, clusters, core, holds=holds),
+        scale: protection.scale_spec(run_namespace, namespace, holds=holds),
     }
-    bindings = {protection.binding_name(namespace, each): protection.binding_spec(namespace, each) for each in clusters}
+    bindings = {protection.binding_name(namespace, name): protection.binding_spec(namespace, name) for name in clusters}
     bindings[scale] = protection.scale_binding_spec(namespace)
-    if kept := [each.name for each in site.clusters_in(namespace) if site.is_strict(each)]:
-        policies[deletion.name(namespace)] = deletion.spec(namespace, kept)
+    if strict_clusters := [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]:
+        policies[deletion.name(namespace)] = deletion.spec(namespace, strict_clusters)
         bindings[deletion.name(namespace)] = deletion.binding_spec(namespace)
-    if kept and namespace not in namespaces.PERMANENT:
+    if strict_clusters and namespace not in namespaces.PERMANENT:
         policies[namespaces.name(namespace)] = namespaces.spec(namespace)
         bindings[namespaces.name(namespace)] = namespaces.binding_spec(namespace)
     return [
@@ -105,7 +110,9 @@ def _policy(site: Site, namespace: str) -> Manifest:
     adapters = {cluster.name: site.adapter_of(cluster) for cluster in clusters}
     control_planes = {name: adapter.kind.name for name, adapter in adapters.items() if adapter and adapter.gate}
     deletes = [_gated_delete(site, cluster) for cluster in clusters]
-    exempt = [f"{cluster.name}/{pool}" for cluster in clusters for pool in cluster.exempt.keys]
+    exempt = []
+    for cluster in clusters:
+        exempt += [f"{cluster.name}/{pool}" for pool in cluster.exempt.keys]
     gated = list(filter(None, deletes))
     holds = _holds_scale_downs(site, namespace)
     spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt, holds=holds)
@@ -113,7 +120,8 @@ def _policy(site: Site, namespace: str) -> Manifest:
 
 
 def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
-    adapter, account = site.adapter_of(cluster), site.service_account_of(cluster)
+    adapter = site.adapter_of(cluster)
+    account = site.service_account_of(cluster)
     if not (adapter and account and isinstance(adapter.gate, DeleteGate)):
         return None
     return GatedDelete(cluster.name, account, adapter.gate.hook, adapter.remediates_itself)

@@ -98,9 +98,9 @@ def _validations(
 
     probe = dict(validations.PROBE)
     if deletes:  # the answer tells a run that this policy is the right one for its provider
-        gated = by_cluster.is_one_of([each.cluster for each in deletes], clusters)
+        gated = by_cluster.is_one_of([delete.cluster for delete in deletes], clusters)
         probe["messageExpression"] += f" + ({gated} ? '{GATES_DELETE}' : '')"
-    found = [
+    rules = [
         held(validations.CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
         held(validations.WORKERS, "removing or updating the next worker", Scope.WORKERS),
         probe,
@@ -108,8 +108,8 @@ def _validations(
         dict(validations.NO_LATE_RENEWAL),
     ]
     if deletes:
-        found.append(held(validations.REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
-    return found
+        rules.append(held(validations.REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
+    return rules
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:

@@ -221,11 +221,13 @@ def _text(expression: str) -> str:
     return f"' + string({expression}) + '"
 
 
-_CLUSTER_TEXT, _POOL_TEXT = _text("variables.cluster"), _text("variables.pools[0].split('/')[1]")
+_CLUSTER_TEXT = _text("variables.cluster")
+_POOL_TEXT = _text("variables.pools[0].split('/')[1]")
 
 
 def _scale_down(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[Manifest]:
-    pool, machines = _text("variables.pools[0].replace('/', ' ')"), _text("variables.machines")
+    pool = _text("variables.pools[0].replace('/', ' ')")
+    machines = _text("variables.machines")
     seen = f"{pool} has {machines} machines, and scaling it to {_text('variables.after')} removes more than"
     if holds:  # first, because the API server reports only the first rejection
         submit = policy.submit_command(run_namespace, namespace, _CLUSTER_TEXT, Scope.WORKERS)
@@ -254,5 +256,5 @@ def _spec(match: Manifest, condition: Manifest, variables: dict[str, str], valid
         "matchConstraints": match,
         "matchConditions": [dict(_PROTECTED), dict(condition)],
         "variables": [{"name": name, "expression": expression} for name, expression in variables.items()],
-        "validations": [dict(each) for each in validations],
+        "validations": [dict(validation) for validation in validations],
     }
