@@ -89,10 +89,10 @@ class Context:
                 self._results[key] = read()
             except KubeError as error:
                 self._results[key] = error
-        found: T | KubeError = self._results[key]
-        if isinstance(found, KubeError):
-            raise found
-        return found
+        result: T | KubeError = self._results[key]
+        if isinstance(result, KubeError):
+            raise result
+        return result
 
     def template(self, named: Reference) -> Object | None:
         """Return a referenced object of the Cluster's namespace; None if it does not exist."""
@@ -132,13 +132,14 @@ class Context:
 
     def _read(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:
-            versions = tuple(each.version for each in registry.of_kind(pool.kind) if each.provider == pool.provider)
+            adapters = registry.of_kind(pool.kind)
+            versions = tuple(adapter.version for adapter in adapters if adapter.provider == pool.provider)
             kind = registry.KINDS[pool.kind]
             return self.cluster.get(Kind(kind.name, kind.group, kind.plural, versions), self.namespace, pool.name)
         labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
-        if (found := self.listed(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)) is None:
+        if (deployment := self.listed(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)) is None:
             raise NotFound(f"{pool} no longer exists")
-        return found
+        return deployment
 
 
 def _by_name(item: Object) -> tuple[str, Object]:

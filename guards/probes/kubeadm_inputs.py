@@ -16,6 +16,7 @@ def kubeadm_provider(context: Context) -> str:
     """
     if not context.cluster.allowed("list", _DEPLOYMENT.group, _DEPLOYMENT.plural, ""):
         return ""
-    found = context.cluster.list(_DEPLOYMENT, "", _LABEL, lambda item: item)
-    containers = (each for item in found for each in items(item, "spec", "template", "spec", "containers"))
-    return provider_release(text(each, "image") for each in containers)
+    containers = []
+    for deployment in context.cluster.list(_DEPLOYMENT, "", _LABEL, dict):
+        containers += items(deployment, "spec", "template", "spec", "containers")
+    return provider_release(text(container, "image") for container in containers)

@@ -64,7 +64,8 @@ def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
 
 
 def _own_answer(host: Host, answers: Iterable[Installation | Unanswered]) -> Installation | Problem:
-    seen, may_recover = [], False
+    seen = []
+    may_recover = False
     for answer in answers:
         if isinstance(answer, Unanswered):
             seen.append(answer.text)

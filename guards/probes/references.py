@@ -21,19 +21,14 @@ _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 
 def references(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield each template or Secret that is missing, or that the caller may not read."""
-    templates, secrets = [context.infrastructure_of(pool)], []
-    if pool.scope is Scope.WORKERS:
-        machine = machine_template(context.object_of(pool))
-        templates += [machine.bootstrap] if machine.bootstrap.name else []
-        secrets += [(machine.data_secret, "value")] if machine.data_secret and not machine.bootstrap.name else []
-    else:
-        secrets += _secrets_in(mapping(context.object_of(pool), *context.adapter_of(pool).config_path))
+    templates, secrets = _direct_references(context, pool)
     for named in templates:  # grows with the templates that these refer to
         spec = _spec_of(context, pool, named)
         if isinstance(spec, Outcome):
             yield spec
             continue
-        secrets += _secrets_in(spec) if named.group == BOOTSTRAP else []
+        if named.group == BOOTSTRAP:
+            secrets += _secrets_in(spec)
         for key, name, namespace in _metal3_references(named, spec):
             if namespace not in ("", context.namespace):
                 message = f"{key} of {named} is in another namespace"
@@ -46,10 +41,24 @@ def references(context: Context, pool: Pool) -> Iterator[Outcome]:
         yield from _secret(context, pool, name, key)
 
 
+def _direct_references(context: Context, pool: Pool) -> tuple[list[Reference], list[tuple[str, str]]]:
+    """Return the templates that the pool itself refers to, and the name and key of each such Secret."""
+    infrastructure = context.infrastructure_of(pool)
+    if pool.scope is Scope.CONTROL_PLANE:
+        config = mapping(context.object_of(pool), *context.adapter_of(pool).config_path)
+        return [infrastructure], _secrets_in(config)
+    machine = machine_template(context.object_of(pool))
+    if machine.bootstrap.name:
+        return [infrastructure, machine.bootstrap], []
+    if machine.data_secret:
+        return [infrastructure], [(machine.data_secret, "value")]
+    return [infrastructure], []
+
+
 def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome:
     """Return a template's `spec.template.spec`, or the precondition result if it is missing or unreadable."""
     try:
-        found = context.template(named)
+        template = context.template(named)
     except NotServed as error:
         message = f"the kind of {named} is not served ({error})"
         fix = safe(f"install the provider of {named.kind}, or correct the reference in git")
@@ -58,9 +67,9 @@ def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome
         raise
     except Forbidden:
         return _unreadable_template(context, pool, named)
-    if found is None or is_deleting(found):
-        return _missing_template(context, pool, named, deleting=found is not None)
-    return mapping(found, "spec", "template", "spec")
+    if template is None or is_deleting(template):
+        return _missing_template(context, pool, named, deleting=template is not None)
+    return mapping(template, "spec", "template", "spec")
 
 
 def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:
@@ -91,15 +100,17 @@ def _create(missing: object) -> tuple[Remedy, ...]:
 
 def _secrets_in(config: Object) -> list[tuple[str, str]]:
     """Return the name and key of each Secret in a KubeadmConfig spec. A TalosConfig refers to none."""
-    sources = [mapping(each, "contentFrom", "secret") for each in items(config, "files")]
-    sources += [mapping(each, "passwdFrom", "secret") for each in items(config, "users")]
-    return [(text(each, "name"), text(each, "key")) for each in sources if text(each, "name")]
+    sources = [mapping(file, "contentFrom", "secret") for file in items(config, "files")]
+    sources += [mapping(user, "passwdFrom", "secret") for user in items(config, "users")]
+    return [(text(source, "name"), text(source, "key")) for source in sources if text(source, "name")]
 
 
 def _metal3_references(named: Reference, spec: Object) -> list[tuple[str, str, str]]:
     """Return the field, name and namespace of each object that a Metal3MachineTemplate refers to."""
-    keys = _METAL3_REFERENCES if named.kind == "Metal3MachineTemplate" else ()
-    return [(key, name, text(spec, key, "namespace")) for key in keys if (name := text(spec, key, "name"))]
+    if named.kind != "Metal3MachineTemplate":
+        return []
+    keys = [key for key in _METAL3_REFERENCES if text(spec, key, "name")]
+    return [(key, text(spec, key, "name"), text(spec, key, "namespace")) for key in keys]
 
 
 def _keys_of(context: Context, name: str) -> frozenset[str] | None:

@@ -24,8 +24,8 @@ from guards.shared.located import Node, written
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.text import printable
 
-OF_IMAGES = tuple(each for each in RULES if each.precondition == "missing-image")
-OF_THE_CONFIGURATION = tuple(each for each in RULES if each not in (*OF_IMAGES, *OF_THE_GATE))
+OF_IMAGES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
+OF_THE_CONFIGURATION = tuple(rule for rule in RULES if rule not in (*OF_IMAGES, *OF_THE_GATE))
 _STATUS = {Level.ERROR: Status.FAILED, Level.UNKNOWN: Status.UNKNOWN}
 _TEMPLATE = ("spec", "template", "spec")
 
@@ -38,26 +38,26 @@ def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
         raise
     except KubeError:  # the probe that asks has read the same objects, and reports this
         return
-    found = outcomes(pool, successor, OF_THE_CONFIGURATION)
-    # What the other rules leave unchecked only says that talosctl is off.
-    yield from (
-        each for each in found if each.status is Status.FAILED or each.is_warning or each.rule == "removed-flag"
-    )
+    for outcome in outcomes(pool, successor, OF_THE_CONFIGURATION):
+        # What the other rules leave unchecked only says that talosctl is off.
+        if outcome.status is Status.FAILED or outcome.is_warning or outcome.rule == "removed-flag":
+            yield outcome
 
 
 def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
-    found = (
-        Outcome(
+    results = []
+    for rule, problem in judge(successor, rules):
+        message = problem.text if str(problem.of) == pool.reference else f"{problem.of}: {problem.text}"
+        outcome = Outcome(
             rule.precondition,
-            _STATUS.get(each.level, Status.SKIPPED),
+            _STATUS.get(problem.level, Status.SKIPPED),
             pool.reference,
-            each.waiver,
-            printable(each.text if str(each.of) == pool.reference else f"{each.of}: {each.text}", 900),
-            is_warning=each.level is Level.WARNING,
+            problem.waiver,
+            printable(message, 900),
+            is_warning=problem.level is Level.WARNING,
         )
-        for rule, each in judge(successor, rules)
-    )
-    return iter(dict.fromkeys(found))
+        results.append(outcome)
+    return iter(dict.fromkeys(results))
 
 
 def successor_of(context: Context, pool: Pool, means: Means) -> Successor:

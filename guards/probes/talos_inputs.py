@@ -33,16 +33,19 @@ def _servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
     def listed(group: str, kind: str) -> Mapping[str, Object]:
         return context.listed(context.cluster.discovered(group, kind), "")
 
-    known = listed(SIDERO, "Server")
+    servers = listed(SIDERO, "Server")
     if pinned := template.spec.text("serverRef", "name"):
         names = [pinned]
     else:
         of_class = listed(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
         server_of = context.once(_servers_by_machine)
-        own = {server_of.get(machine.name) for machine in context.snapshot.machines_in(pool)}
-        names = [name for name in texts(of_class, "status", "serversInUse") if name in own]
+        used_by_the_pool = {server_of.get(machine.name) for machine in context.snapshot.machines_in(pool)}
+        names = [name for name in texts(of_class, "status", "serversInUse") if name in used_by_the_pool]
         names += texts(of_class, "status", "serversAvailable")
-    for name, item in ((name, known[name]) for name in names if name in known):
+    for name in names:
+        if name not in servers:
+            continue
+        item = servers[name]
         if pinned or (flag(item, "spec", "accepted") and not (flag(item, "spec", "cordoned") or is_deleting(item))):
             spec = {key: value for key, value in mapping(item, "spec").items() if key in SERVER_KEYS}
             yield Part("Server", name, written(spec, NOWHERE))
@@ -56,12 +59,12 @@ def _servers_by_machine(context: Context) -> dict[str, str]:
 def environments(context: Context) -> dict[str, Part]:
     """Return the Environments without their kernel arguments, which can hold a token."""
     try:
-        found = context.listed(context.cluster.discovered(SIDERO, "Environment"), "")
+        by_name = context.listed(context.cluster.discovered(SIDERO, "Environment"), "")
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return {}
-    urls = {name: text(item, "spec", "initrd", "url") for name, item in found.items()}
+    urls = {name: text(item, "spec", "initrd", "url") for name, item in by_name.items()}
     return {name: Part("Environment", name, written({"initrd": {"url": url}}, NOWHERE)) for name, url in urls.items()}
 
 
@@ -69,13 +72,15 @@ def provider_talos(context: Context) -> Minor | None:
     """Return the Talos version that the bootstrap provider is built on, by the tag of its image."""
     try:
         try:
-            found = [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
+            deployments = [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
         except NotFound:  # `plan` may have the right to look elsewhere
-            found = list(context.cluster.list(TALOS_PROVIDER, "", _LABEL, lambda item: item))
+            deployments = list(context.cluster.list(TALOS_PROVIDER, "", _LABEL, lambda item: item))
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return None
-    containers = (each for item in found for each in items(item, "spec", "template", "spec", "containers"))
-    versions = {built_on(text(each, "image")) for each in containers} - {None}
+    containers = []
+    for deployment in deployments:
+        containers += items(deployment, "spec", "template", "spec", "containers")
+    versions = {built_on(text(container, "image")) for container in containers} - {None}
     return versions.pop() if len(versions) == 1 else None

@@ -47,7 +47,8 @@ class TimedOut(str):
 
 def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each question about the cluster's volumes, and each node-local volume left in the pool."""
-    policy, result = Policy.of(context.parameters), context.once(_unguarded)
+    policy = Policy.of(context.parameters)
+    result = context.once(_unguarded)
     if isinstance(result, str):
         # Giving up the node-local volumes does not give up the others.
         needs_a_read = policy.all_volumes or context.kept.get((RULE, pool.uid))
@@ -223,12 +224,14 @@ def _questions(context: Context) -> list[Question]:
 
 def _single_claims(context: Context) -> Mapping[str | None, list[LastCopy]]:
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
-    policy, result = Policy.of(context.parameters), context.once(_unguarded)
+    policy = Policy.of(context.parameters)
+    result = context.once(_unguarded)
     assert not isinstance(result, str)
     last = []
     for bound in result.local_outside(context.once(_questions), policy):
         for node in sorted(bound.nodes):
-            text, fixes = advice.local_cause(bound, node), advice.local_answers(bound, policy)
+            text = advice.local_cause(bound, node)
+            fixes = advice.local_answers(bound, policy)
             last.append(LastCopy(node, bound.volume.claim, text, fixes, "local-volume"))
     return _by_node(last)
 
@@ -239,7 +242,9 @@ def _last_copies_by_node(context: Context) -> Mapping[str | None, list[LastCopy]
     last = []
     # These come first, because a wrong `disks` leads to wrong advice in the others.
     for contradiction, nodes in context.once(_contradictions).items():
-        for node in nodes if contradiction.holds else ():
+        if not contradiction.holds:
+            continue
+        for node in nodes:
             text = f"Node {node} has data, and {contradiction.text}"
             last.append(LastCopy(node, contradiction.name, text, contradiction.remedies, "storage-setup"))
     for system in copies:
@@ -263,12 +268,12 @@ def _outcomes(
         yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=fixes)
         return
     for machine in living(context.snapshot.machines_in(pool)):
-        for each in by_node.get(machine.node, ()):
-            if not _applies(context, pool, machine, each):
+        for hold in by_node.get(machine.node, ()):
+            if not _applies(context, pool, machine, hold):
                 continue
-            remedies = tuple(in_workload_cluster(one) if one.commands else one for one in each.remedies)
+            remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in hold.remedies)
             yield Outcome(
-                each.rule, Status.FAILED, pool.reference, each.name, each.text, machine.name, remedies=remedies
+                hold.rule, Status.FAILED, pool.reference, hold.name, hold.text, machine.name, remedies=remedies
             )
 
 

@@ -9,6 +9,7 @@ from guards.kube.access import CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import annotation, at, is_deleting, items, mapping, owner, required, string_map, text, texts
 from guards.kube.ports import Object
+from guards.shared.labels import meets_expression
 from guards.storage.external import EXTERNAL_DRIVERS
 
 NODE = Kind("Node", "", "nodes", ("v1",))
@@ -194,16 +195,8 @@ def _candidates(term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str
 
 def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
     key, operator, values = requirement
-    if operator == "In":
-        return actual.get(key) in values
-    if operator == "NotIn":
-        return actual.get(key) not in values
-    if operator == "Exists":
-        return key in actual
-    if operator == "DoesNotExist":
-        return key not in actual
     if operator not in ("Gt", "Lt"):
-        return False
+        return meets_expression(actual.get(key), operator, values)
     try:
         difference = int(actual[key]) - int(values[0])
     except (LookupError, ValueError):
