@@ -10,6 +10,7 @@ from guards.core.requests.expiries import ExpiryDates, expiring
 from guards.parameters import Parameters
 from guards.runner.backstop.expiries import read_dates
 from guards.shared.workload_access import KUBECONFIGS
+from tests.support.golden_cases import assert_golden
 from tests.support.talos.pki import DAY, Authority, talosconfig
 
 NOW = datetime(2020, 6, 1, tzinfo=UTC)
@@ -59,3 +60,9 @@ def test_expired_certificates_are_read_and_the_newest_ca_counts():
 @pytest.mark.parametrize("content", [b"", b"\xff", b"a: [", b"a: b", kubeconfig(b"x", b""), kubeconfig(b"", b"x")])
 def test_malformed_credential_has_no_date(content):
     assert read_dates({"a": content}, {"a": content}, {}) == ExpiryDates()
+
+
+def test_advice():
+    secrets = {KUBECONFIGS: NOW, "mine": NOW + DAY}
+    dates = ExpiryDates({"talos": NOW}, secrets, secrets, {"cp-1": NOW})
+    assert_golden("requests", "expiries", expiring(dates, PARAMETERS, NOW))

@@ -17,8 +17,9 @@ from guards.shared.remedies import safe
 from guards.shared.storage import ACCESS, encode_storage
 from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
 from guards.storage import pod, trial
+from guards.storage.accounts import Accounts
 from guards.storage.profile import Profile, Step
-from guards.storage.steps import Refused
+from guards.storage.steps import Call, Refused
 from tests.guards.storage.test_sequence import MACHINE, WIPED, node
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import KEY, TOKEN, Source
@@ -160,3 +161,18 @@ def test_trial_in_a_run_needs_the_kubeconfig_but_only_a_drill_uses_it(workload):
     (workload.folder / KUBECONFIGS / KEY).unlink()
     assert "is missing" in workload.run("trial afterMachine")[1]
     assert (workload.folder / "outputs" / "result").read_text().startswith("capi-rollout connect ")
+
+
+def test_permission_is_reviewed_for_its_namespace_and_each_name(tmp_path):
+    client = Mock()
+    grants = [Grant("apps", ("deployments",), ("get",), "ceph", names) for names in ((), ("a", "b"))]
+    Accounts(MACHINE, Mock(), tmp_path, pytest.fail).require(client, CHANGER, grants)
+    reviews = [review.args for review in client.allowed.call_args_list]
+    assert reviews == [("get", "apps", "deployments", "ceph", name) for name in ("", "a", "b")]
+
+
+@pytest.mark.parametrize(("count", "more"), [(30, []), (31, ["1 more Nodes were not read"])])
+def test_trial_reads_thirty_nodes(count, more):
+    call = Call(WIPED, MACHINE, Mock(), Mock(), pytest.fail, print)
+    lines = trial.at_stake(call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)])
+    assert list(lines) == ["rook keeps nothing on the 30 Nodes that were read", *more]

@@ -15,6 +15,7 @@ from guards.shared.sentences import advised
 from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.cloudnativepg.profile import profile
 from guards.storage.copies import Copies, LastCopy, copies_of
+from tests.support.golden_cases import assert_golden
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 
@@ -266,3 +267,23 @@ def test_only_the_nodes_of_its_instances_have_data() -> None:
     world = World().cluster("w1", "w2")
     world.claim("cache", {"local": {}} | on("w3"))
     assert copies(world).data_nodes == {"w1", "w2"}
+
+
+@pytest.mark.parametrize("case", ["one instance", "hibernated", "the replica is not Ready"])
+def test_advice(case: str) -> None:
+    nodes, change, _, _ = LAST[case]
+    change(world := World().cluster(*nodes.split()))
+    assert_golden("cloudnativepg", case, [copies(world).last[0], copies(world).missing])
+
+
+def test_a_replica_that_a_scale_down_has_yet_to_remove_blocks_no_drain() -> None:
+    world = World().cluster("w1", "w2")
+    world.objects["clusters", "pg"]["spec"]["instances"] = 1
+    assert [hold.node for hold in undrainable(world)] == ["w1"]
+
+
+@pytest.mark.parametrize("owner", [{"kind": "Pooler"}, {"apiVersion": "cluster.x-k8s.io/v1beta2"}])
+def test_a_claim_of_another_kind_of_owner_is_not_covered(owner: dict) -> None:
+    world = World().cluster("w1")
+    world.objects[CLAIMS, "pg-1-wal"]["metadata"]["ownerReferences"][0] |= owner
+    assert copies(world).covered == {"db/pg-1"}

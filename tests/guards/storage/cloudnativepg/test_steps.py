@@ -324,3 +324,26 @@ def test_the_documented_number_of_databases_fits_into_a_stored_record(databases:
     assert len(receipt.record["instances"]) == databases
     assert receipt.text().startswith("{") is is_json
     assert read_receipt(WIPED, values | {"prepared": receipt.text()}) == receipt
+
+
+def test_nothing_is_destroyed_while_a_failover_is_ending() -> None:
+    world, record = replaced()
+    world.status(phase="Failing over")
+    with pytest.raises(Refused, match=r"kubectl -n db describe clusters\.postgresql\.cnpg\.io pg$"):
+        steps.discard(world.call(), record)
+
+
+def test_the_age_of_a_container_is_taken_on_the_clusters_clock() -> None:
+    world, record = replaced()
+    starting(world, 600)
+    call = world.call()
+    call.reader.server_ahead = lambda: timedelta(seconds=-590)
+    with pytest.raises(Refused, match="is running"):
+        steps.discard(call, record)
+
+
+def test_the_wait_ends_with_the_first_heartbeat_of_the_only_other_node() -> None:
+    world, record = replaced(World(["w1", "w2"]).cluster("w1", "w2"))
+    began = world.now
+    assert steps.discard(world.call(), record)
+    assert world.now - began == timedelta(seconds=2)

@@ -3,6 +3,7 @@
 from guards.storage.cloudnativepg import steps
 from guards.storage.steps import Record
 from tests.guards.storage.cloudnativepg.test_steps import discard, replaced
+from tests.support.golden_cases import assert_golden
 from tests.support.storage.cloudnativepg import CLAIMS, World
 
 
@@ -47,3 +48,8 @@ def test_only_a_running_cluster_that_had_an_instance_there_is_counted() -> None:
     assert missing(world, record) == 1
     world.objects["clusters", "pg"]["metadata"]["annotations"] = {"cnpg.io/hibernation": "on"}
     assert missing(world, record) == 0
+
+
+def test_advice_for_a_cluster_with_one_instance_left() -> None:
+    world, record = discarded(World().cluster("w1", "w2"))
+    assert_golden("cloudnativepg", "no new instance", steps.capacity(world.call(), record))

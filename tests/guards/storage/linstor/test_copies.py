@@ -1,10 +1,12 @@
 """The rules `last-copy` and `storage-setup` for LINSTOR, and its warnings."""
 
+from dataclasses import replace
 from datetime import datetime
 
 import pytest
 
 from guards.storage.copies import copies_of
+from tests.support.golden_cases import assert_golden
 from tests.support.storage.linstor import ERROR, GIB, Pool, Replica, diskless
 from tests.support.storage.linstor_api import KEPT, PROXY, WIPED
 
@@ -316,3 +318,30 @@ def test_evacuation_adds_up_the_replicas_that_move_to_the_only_target(linstor, h
     linstor.nodes["c"].props["AutoplaceTarget"] = "false"
     linstor.nodes["d"].pools["data"].free = free
     assert held("storage-setup") == expected
+
+
+@pytest.mark.parametrize("case", ["Delete", "Delete, metrics", "Delete, kept", "Evacuate", "Evacuate, kept", "Retain"])
+def test_advice_for_a_node_with_every_kind_of_trouble(linstor, db, client, case):
+    configure(linstor, case.partition(",")[0], "LVM_THIN")
+    linstor.nodes["a"].pools["more"] = Pool(declared=False)
+    if "metrics" in case:
+        linstor.require_tls()
+    if "kept" not in case and case != "Retain":
+        db.group_props["BalanceResourcesEnabled"] = "false"
+        db.annotations[ACTION] = "Delete"
+        linstor.volume("single", "a", snapshots={"monday": ["a"]})
+        linstor.volume("cache", "a", drbd=False)
+        linstor.volume("manual", *"abc", place_count=2)
+        linstor.volume("everywhere", *"abcd", has_class=False)
+        linstor.volume("unclaimed", "a", phase="", has_class=False)
+        linstor.volume("nowhere", place_count=2)
+    copies = copies_of(KEPT if "kept" in case else WIPED, client)
+    assert_golden("linstor", case, replace(copies, last=[hold for hold in copies.last if hold.node == "a"]))
+
+
+@pytest.mark.parametrize(("age", "is_held"), [(299, True), (300, False)])
+def test_thin_replica_needs_five_minutes_to_have_met_the_dead_one(linstor, db, held, age, is_held):
+    configure(linstor, "Delete", "LVM_THIN")
+    linstor.fail("a", FAILED_AT)
+    db.replicas["b"].created = int(datetime.fromisoformat(FAILED_AT).timestamp()) - age
+    assert ("a apps/db" in held()) is is_held

@@ -15,6 +15,7 @@ from guards.storage.pod import Pod
 from guards.storage.profile import profile_of
 from guards.storage.steps import Refused
 from tests.support.checks.sources import KEY, TLS, kubeconfig
+from tests.support.golden_cases import assert_golden
 from tests.support.storage.linstor import SECRET, Pool, diskless
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
 
@@ -149,3 +150,17 @@ def test_pod_needs_only_the_read_only_kubeconfig_and_a_drill_announces_no_destru
         assert json.loads(result_of("beforeMachine"))["record"] == {"pools": ["data"]}
         assert "destroy nothing" in result_of("trial afterMachine", nodes="a")
     assert SECRET not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("case", ["no satellite", "no pools", "replicas are left", "a last replica is left"])
+def test_advice(linstor, replacement, case):
+    linstor.nodes["a"].pools["fast"] = Pool()
+    linstor.nodes["a"].policy = "Retain" if "left" in case else "Delete"
+    linstor.volume("logs", *("a" if "last" in case else "ab"))
+    after = replacement()
+    linstor.leave("a")
+    linstor.join("e")
+    linstor.wipe("e")
+    linstor.nodes["e"].online = case != "no satellite"
+    refused = refusal(after, "e")
+    assert_golden("linstor", case, [refused.cause, refused.remedies])

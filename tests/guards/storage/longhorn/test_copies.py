@@ -9,6 +9,7 @@ from guards.shared.storage import Disks
 from guards.storage.copies import copies_of
 from guards.storage.longhorn.reading import SETTING
 from guards.storage.profile import profile_of
+from guards.storage.volumes import NODE
 from tests.guards.storage.longhorn.world import EARLIER, FAST, Account, World
 
 SELECTORS = ("nodeSelector", "diskSelector")
@@ -261,3 +262,12 @@ def test_only_a_node_with_disks_has_data() -> None:
     world.nodes["w1"]["spec"]["disks"] = {}
     world.nodes["w1"]["status"]["diskStatus"] = {}
     assert world.copies().data_nodes == {"w2", "w3"}
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(89, ["w1 app/data"]), (90, [])])
+def test_copy_on_a_new_node_counts_after_ninety_seconds(seconds: int, expected: list[str]) -> None:
+    world = World()
+    world.volume("data", "w1", "w2")
+    world.objects[NODE]["w2"]["metadata"]["creationTimestamp"] = world.time.isoformat()
+    world.sleep(seconds)
+    assert held(world) == expected

@@ -410,3 +410,13 @@ def test_instance_whose_data_survives_is_not_offered_for_destruction():
     message = world.refusal(world.replace())
     assert "app/pg-1" not in message
     assert "if app/pg-2 is of a database" in message
+
+
+@pytest.mark.parametrize(
+    "condition", [("DiskFilesystemChanged", "cannot find disk config file"), ("NoDiskInfo", "cannot find lvstore")]
+)
+def test_disk_without_its_metadata_is_wiped(world: World, condition: tuple[str, str]) -> None:
+    world.add_disk("w1", BY_ID)
+    record = world.replace()
+    world.nodes["w1"]["status"]["diskStatus"]["fast"]["conditions"] = ready(*condition)
+    assert world.actions(record)

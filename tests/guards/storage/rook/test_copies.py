@@ -8,6 +8,7 @@ from guards.storage.copies import Copies
 from guards.storage.rook.copies import copies
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment
 from tests.guards.storage.rook.scripted import Scripted, pod
+from tests.support.golden_cases import assert_golden
 
 TOOLS, PORTABLE = pod("rook-ceph-tools", "b"), pod("rook-ceph-osd", "a")
 OSD = PORTABLE | {"spec": PORTABLE["spec"] | {"nodeSelector": {"kubernetes.io/hostname": "a"}}}
@@ -168,3 +169,21 @@ def test_copies_are_missing_by_cephs_codes_even_if_they_are_muted(code: str, mis
 def test_only_a_pinned_osd_has_its_data_on_a_node() -> None:
     assert found(Disks.KEPT, Pod=[TOOLS, OSD]).data_nodes == {"a"}
     assert found(Disks.KEPT, Pod=[TOOLS, PORTABLE]).data_nodes == set()
+
+
+@pytest.mark.parametrize("codes", ["OSD_DOWN", "AUTH_INSECURE_A AUTH_INSECURE_B"])
+def test_advice(codes: str) -> None:
+    ceph = {"health": "HEALTH_WARN", "details": {code: {"message": "why"} for code in codes.split()}}
+    result = found(
+        Disks.WIPED,
+        Pod=[OSD, daemon("mon", "a", "a")],
+        CephCluster=[{"metadata": {"name": "ceph"}, "status": {"ceph": ceph}}],
+        CephBlockPool=[{"metadata": {"name": "data", "namespace": NAMESPACE}, "spec": ONE}],
+    )
+    assert_golden("rook", codes, result)
+
+
+def test_monitor_that_announces_no_address_is_not_to_be_stopped() -> None:
+    monitor = daemon("mon", "b", "b") | {"status": {"hostIP": "10.0.0.9"}}
+    monitor["spec"]["hostNetwork"] = True
+    assert obstacles(Pod=[TOOLS, OSD, monitor]) == {}

@@ -4,9 +4,11 @@ from datetime import timedelta
 
 import pytest
 
+from guards.storage.copies import Wipe, lost_by
 from tests.guards.storage.rook.samples import NAMESPACE, osd_deployment, reported
 from tests.guards.storage.rook.scripted import Scripted
 from tests.guards.storage.rook.test_copies import CODED, THREE, daemon
+from tests.support.golden_cases import assert_golden
 from tests.support.storage.wipes import lost
 
 TWO = {"replicated": {"size": 2}}
@@ -57,3 +59,32 @@ def test_old_status_proves_nothing():
 
 def test_other_monitors_must_have_their_quorum():
     assert needed(down="y") == ["rook-ceph-mon"]
+
+
+@pytest.mark.parametrize(
+    ("total", "staying", "ready", "is_needed"), [(3, 3, 1, False), (4, 3, 2, True), (5, 4, 2, True), (5, 4, 3, False)]
+)
+def test_host_that_may_have_a_monitor_is_needed_without_a_majority(total, staying, ready, is_needed):
+    rook = Scripted()
+    monitor = osd_deployment(0, "", "") | {"metadata": {"labels": {"app": "rook-ceph-mon"}}}
+    phases = ["Running"] * ready + ["Pending"] * (staying - ready)
+    rook.objects |= {"Deployment": [monitor] * total, "Pod": [daemon("mon", "m", "b", phase) for phase in phases]}
+    assert bool(lost(rook.call().entry, rook, "a")) is is_needed
+
+
+@pytest.mark.parametrize(("hostname", "is_needed"), [("a", True), ("b", False), ("", False)])
+def test_osd_that_only_its_deployment_shows_is_placed_by_its_selector(hostname, is_needed):
+    rook = Scripted()
+    deployments = [osd_deployment(0, "uuid", hostname), osd_deployment(1, "uuid", "c")]
+    rook.objects["Deployment"] = [deployment | {"status": {"readyReplicas": 1}} for deployment in deployments]
+    assert bool(lost(rook.call().entry, rook, "a")) is is_needed
+
+
+def test_osds_without_a_crush_host_count_one_by_one():
+    rook = Scripted()
+    for deployment in rook.objects["Deployment"]:
+        del deployment["metadata"]["labels"]["topology-location-host"]
+    rook.objects |= {"CephCluster": [], "CephBlockPool": [{"metadata": {"name": "data"}, "spec": THREE}]}
+    losses = lost_by(Wipe("a", frozenset("a"), rook.now()), rook.call().entry, rook)
+    assert [loss.name for loss in losses] == ["rook-ceph/data", "rook-ceph/rook-ceph-osd"]
+    assert_golden("rook", "freed host", losses)

@@ -11,6 +11,7 @@ from guards.storage.rook import steps, toolbox
 from guards.storage.steps import FRESH, Refused
 from tests.guards.storage.rook.samples import osd_deployment
 from tests.guards.storage.rook.scripted import RECORD, Scripted, osd, pod
+from tests.support.golden_cases import assert_golden
 
 PURGE = "osd purge-actual osd.0 --yes-i-really-mean-it"
 DELETE = "delete rook-ceph-osd-0 u 7"
@@ -315,3 +316,60 @@ def test_shortage_quotes_why_the_prepare_job_made_no_osd(ceph: Scripted) -> None
     assert [each.evidence for each in steps.capacity(ceph.call(), RECORD)] == [f"its prepare job said: {reason}"]
     del ceph.objects["Pod"][-1]
     assert [each.evidence for each in steps.capacity(ceph.call(), RECORD)] == ["Rook has run no prepare job there"]
+
+
+def test_osd_whose_uuid_is_not_spelled_out_is_refused(ceph: Scripted) -> None:
+    del ceph.objects["Deployment"][0]["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"]
+    with pytest.raises(Refused, match="cannot be identified"):
+        steps.record(ceph.call())
+
+
+def test_osd_without_a_crush_host_is_recorded_without_one(ceph: Scripted) -> None:
+    del ceph.objects["Deployment"][0]["metadata"]["labels"]["topology-location-host"]
+    assert steps.record(ceph.call()) == RECORD | {"hosts": [""]}
+
+
+def test_even_the_first_report_of_an_osd_must_reach_the_manager(ceph: Scripted) -> None:
+    ceph.answers |= {"tell osd.* flush_pg_stats": "osd.1: 1\nosd.2: 1\n", "pg dump osds": {}}
+    with pytest.raises(Refused, match="has not received"):
+        steps.discard(ceph.call(), RECORD)
+
+
+def test_only_the_log_of_the_latest_prepare_job_is_quoted(ceph: Scripted) -> None:
+    without_a_new_osd(ceph, "Failed")
+    latest = pod("rook-ceph-osd-prepare", "a")
+    latest["metadata"] |= {"name": "latest", "creationTimestamp": "2026-06-01T00:00:00Z"}
+    ceph.objects["Pod"].append(latest)
+    ceph.raw = lambda path: b"\xff | failed: a | b" if "/latest/" in path else b""
+    assert steps.capacity(ceph.call(), RECORD)[0].evidence == "its prepare job said: failed: a | b"
+
+
+def on_claims(ceph: Scripted) -> None:
+    ceph.objects["Deployment"] = [osd_deployment(number, f"uuid-{number}", "a.lab", "set") for number in (0, 3)]
+    ceph.osds.append(osd(3, up=False))
+
+
+def purge_after_a_change(call, record) -> None:
+    (purge,) = steps.discard(call, record)
+    call.reader.osds[1]["up"] = 0
+    purge.apply()
+
+
+REFUSALS = {
+    "no manager before the wipe": (steps.prepare, answer("mgr stat", {"available": False})),
+    "no manager after it": (steps.discard, answer("mgr stat", {"available": False})),
+    "another Ceph": (steps.discard, lambda ceph: ceph.answers["osd dump"].update(fsid="other")),
+    "no JSON": (steps.discard, answer("osd dump", "")),
+    "no toolbox": (steps.discard, lambda ceph: ceph.objects["Pod"].clear()),
+    "on claims": (steps.discard, on_claims),
+    "changed": (purge_after_a_change, lambda _: None),
+}
+
+
+@pytest.mark.parametrize("case", REFUSALS)
+def test_advice_of_a_refusal(ceph: Scripted, case: str) -> None:
+    step, change = REFUSALS[case]
+    change(ceph)
+    with pytest.raises(Refused) as refusal:
+        step(ceph.call(), RECORD | {"osds": ["uuid-0", "uuid-3"]})
+    assert_golden("rook", case, refusal.value)

@@ -12,6 +12,7 @@ from guards.storage.rook import steps, toolbox
 from guards.storage.steps import Refused
 from tests.guards.storage.rook.samples import osd_deployment
 from tests.guards.storage.rook.scripted import RECORD, Scripted, osd
+from tests.support.golden_cases import assert_golden
 
 LONG = "worker-0123456789.rack-12.example.org"
 
@@ -129,3 +130,23 @@ def test_kept_disk_under_a_new_name_is_moved_and_never_purged(ceph: Scripted) ->
 def test_kept_osd_of_a_slot_that_was_scaled_away_is_not_moved(ceph: Scripted) -> None:
     lists(ceph, "a.lab")
     assert "delete deployment" not in kept_refusal(ceph, "")
+
+
+UUIDS = ["00000000-aaaa", "33333333-bbbb"]
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize(("case", "uuids"), [("purged OSDs", UUIDS), ("idle OSDs", ["x", "y"]), ("no OSDs", [])])
+def test_advice_for_missing_capacity(ceph: Scripted, disks, case, uuids) -> None:
+    ceph.objects["Deployment"] = [osd_deployment(number, uuid, "d.lab") for number, uuid in enumerate(uuids, 3)]
+    capacities = steps.capacity(ceph.call(disks, successor="d"), RECORD | {"osds": UUIDS})
+    assert_golden("rook", f"{case}, {disks}" if uuids == UUIDS else case, capacities)
+
+
+@pytest.mark.parametrize(("case", "hosts"), [("do not start", "dd"), ("are pinned", "ab"), ("have no Deployment", "")])
+def test_advice_for_kept_osds(ceph: Scripted, case, hosts) -> None:
+    ceph.osds[:] = [osd(number, up=False, uuid=uuid) for number, uuid in enumerate(UUIDS)]
+    ceph.objects["Deployment"] = [osd_deployment(n, UUIDS[n], f"{host}.lab") for n, host in enumerate(hosts)]
+    with pytest.raises(Refused) as refusal:
+        steps.await_return(ceph.call(Disks.KEPT, successor="d"), RECORD | {"osds": UUIDS})
+    assert_golden("rook", f"kept OSDs {case}", [refusal.value.cause, refusal.value.remedies])

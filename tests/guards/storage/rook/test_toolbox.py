@@ -68,10 +68,13 @@ def test_command_neither_starts_nor_goes_on_after_its_deadline(
     assert (tmp_path / "effect").exists() is (code == 0)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def pki(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("pki")
-    subprocess.run([HERE / "pki.sh", folder, "127.0.0.1", "node"], check=True)
+    """Create the certificates once. A fixture of a wider scope would be set up again for each mutant."""
+    folder = tmp_path_factory.getbasetemp() / "toolbox-pki"
+    if not folder.exists():
+        folder.mkdir()
+        subprocess.run([HERE / "pki.sh", folder, "127.0.0.1", "node"], check=True)
     return folder
 
 
@@ -129,3 +132,13 @@ def test_denied_exec_advises_connect_once(status, monkeypatch):
     with pytest.raises(Refused, match=f"HTTP {status}") as raised:
         world.before()
     assert str(raised.value).count("capi-rollout connect") == 1
+
+
+def test_command_runs_under_the_script_that_enforces_its_deadline() -> None:
+    run = Mock(side_effect=[Finished(0, "1000", ""), Finished(16, "", "EBUSY")])
+    with pytest.raises(Refused, match=r"`ceph osd dump` in ceph .* -- ceph health detail`$"):
+        Toolbox("ceph", run, lambda: 0).run("osd", "dump")
+    assert [call.args for call in run.call_args_list] == [
+        (("date", "+%s"), 30),
+        (("sh", "-c", BOUNDED, "sh", "1030", "ceph", "--format=json", "osd", "dump"), 35),
+    ]

@@ -2,8 +2,11 @@
 
 import pytest
 
+from guards.core.gate import commands
+from guards.core.gate.conditions.maintenance import maintenance_holds
+from guards.core.gate.machines.removals import removals
 from guards.core.gate.plan import plan
-from tests.support.gate.polls import OLD, make_poll, with_machine
+from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, with_machine
 
 MARKED, PAUSED, RESUMED = {"skips_remediation": True}, {"paused": True}, {"shows_pause": True}
 BROKEN = "old+broken old old"
@@ -27,3 +30,47 @@ CASES = {
 def test_first_hold(cluster, name, changes, rule):
     (turn,) = plan(with_machine(make_poll(**cluster), name, **changes))
     assert (turn.hold and turn.hold.rule) == rule
+
+
+def holds_of(poll, pool="w"):
+    (removal,) = removals(poll, pool_of(poll, pool))
+    return list(maintenance_holds(poll, pool_of(poll, pool), removal))
+
+
+BYSTANDERS = {
+    "outranked": ({"w": "old+marked old old"}, "w-3", MARKED, False),
+    "leaving": ({"x": "leaving"}, "x-1", PAUSED, False),
+    "marked member": ({}, "cp-1", MARKED, False),
+    "paused member": ({}, "cp-1", PAUSED, True),
+    "paused in another pool": ({"x": OLD}, "x-1", PAUSED, True),
+    "paused with its pool": ({"x": OLD, "x_pool": {"paused": ("MachineDeployment x",)}}, "x-1", PAUSED, False),
+    "another pool is paused": (
+        {"w": "old old new", "x": OLD, "x_pool": {"paused": ("MachineDeployment x",)}},
+        "w-3",
+        PAUSED,
+        True,
+    ),
+    "available after its pause": ({}, "w-1", RESUMED, False),
+}
+
+
+@pytest.mark.parametrize(("cluster", "name", "changes", "holds"), BYSTANDERS.values(), ids=BYSTANDERS)
+def test_which_machines_hold_a_worker(cluster, name, changes, holds):
+    assert bool(holds_of(with_machine(make_poll(**{"w": OLD} | cluster), name, **changes))) is holds
+
+
+@pytest.mark.parametrize(("name", "changes"), [("w-1", MARKED), ("w-3", PAUSED), ("cp-3", MARKED)])
+def test_only_the_end_of_the_maintenance_is_offered(name, changes):
+    poll = with_machine(make_poll(cp=OLD, w=OLD), name, **changes)
+    (hold,) = holds_of(poll, machine_of(poll, name).pool)
+    assert hold.remedies == (commands.end_maintenance(poll, machine_of(poll, name)),)
+
+
+@pytest.mark.parametrize(
+    ("workers", "command", "name"), [(OLD, commands.mark, "w-1"), ("old+marked old old+marked", commands.unmark, "w-3")]
+)
+def test_marked_rival_can_be_outranked(workers, command, name):
+    poll = with_machine(make_poll(w=workers), "w-3", **MARKED)
+    (hold,) = holds_of(poll)
+    assert "could remove w-3" in hold.text
+    assert hold.remedies[-1].commands == (command(poll, name),)

@@ -1,0 +1,268 @@
+"""What the gate decides from baselines and comparisons, one poll at a time."""
+
+from dataclasses import replace
+
+import pytest
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.baselines import kept_baseline, known_baseline, with_baseline
+from guards.core.gate.conditions.checks import ROUTINE
+from guards.core.gate.conditions.comparisons import comparison_of, comparison_waits
+from guards.core.gate.conditions.records import only_a_run_closes, open_replacements
+from guards.core.gate.conditions.workloads import baseline_waits, is_unreadable, needs_a_baseline, workload_waits
+from guards.core.gate.machines.removals import Loss
+from guards.core.gate.queries import workload_queries
+from guards.core.poll import Poll
+from guards.core.replacements import Departure
+from guards.core.run_state import Preparation
+from guards.core.verdict import Wait
+from guards.core.workloads import (
+    Baseline,
+    BaselineReading,
+    Comparison,
+    ComparisonReading,
+    Regression,
+    Workload,
+    WorkloadReadings,
+)
+from guards.shared.remedies import Risk, safe
+from tests.support.core.builders import NOON, after
+from tests.support.gate.builders import removal
+from tests.support.gate.polls import (
+    OLD,
+    SOAK,
+    cases,
+    machine_of,
+    make_poll,
+    permit,
+    pool_of,
+    record,
+    with_machine,
+    with_snapshot,
+)
+from tests.support.hooks.polls import hooks
+
+BASELINE = Baseline(node="node-w-0", read_at=NOON, workloads=(Workload(kind="Deployment", namespace="a", name="web"),))
+LATER = replace(BASELINE, read_at=after(1))
+RECORD = record("w", "w-3", baseline=BASELINE, available_at=after(-900))
+WEB = Regression("a/web", "web is down", "node-w-1", (safe("inspect web"), safe("free its claim")))
+
+
+def reading(age: float = 0, lasted: float = 30, **changes) -> ComparisonReading:
+    return ComparisonReading(read_at=after(-age), since=after(-age - lasted), **changes)
+
+
+FAILING = reading(regressions=(WEB,))
+
+
+def compared(answer: ComparisonReading | None = None, **facts) -> Poll:
+    """Return a poll at which w-3 has replaced w-0, with this answer to their comparison."""
+    poll = make_poll(**{"w": "old old new", "records": [RECORD], "preconditions": "workloads"} | facts)
+    answers = {Comparison(BASELINE, "node-w-3", RECORD.available_at): answer} if answer else {}
+    return with_snapshot(poll, workloads=WorkloadReadings(comparisons=answers))
+
+
+def with_read(poll: Poll, age: float = 0, **changes) -> Poll:
+    """Return the poll with a read of the baseline of w-1."""
+    baselines = {"node-w-1": BaselineReading(read_at=after(-age), **changes or {"baseline": LATER})}
+    return with_snapshot(poll, workloads=replace(poll.snapshot.workloads, baselines=baselines))
+
+
+def waits_before(poll: Poll, name: str, loss: Loss = Loss.HEALTHY) -> list[Wait]:
+    machine = machine_of(poll, name)
+    return list(workload_waits(poll, pool_of(poll, machine.pool), removal(machine, loss=loss)))
+
+
+STREAKS = {
+    "first read": (None, reading(), False),
+    "keeps passing": (reading(50), reading(), True),
+    "passes after a gap": (reading(51), reading(), False),
+    "recovers": (reading(5, error="401"), reading(), False),
+    "fails after a gap": (reading(51, error="401"), FAILING, True),
+}
+
+
+@pytest.mark.parametrize(("before", "latest", "continues"), **cases(STREAKS))
+def test_reading_continues_the_one_before(before, latest, continues):
+    assert latest.following(before) == (replace(latest, since=before.since) if continues else latest)
+
+
+ANSWERS = {
+    "none yet": (None, ROUTINE, False),
+    "not stable": (reading(lasted=29), ROUTINE, False),
+    "outdated": (reading(51), "w-0", False),
+    "failing": (reading(lasted=1799, regressions=(WEB,)), "w-0", False),
+    "stuck": (reading(lasted=1800, error="401"), "w-0", True),
+}
+
+
+@pytest.mark.parametrize(("answer", "key", "urgent"), **cases(ANSWERS))
+def test_next_machine_waits_for_the_comparison(answer, key, urgent):
+    (wait,) = waits_before(compared(answer), "w-1")
+    assert (wait.rule, wait.key, wait.urgent) == ("workload", key, urgent)
+    assert "node-w-0" in wait.about
+
+
+COMPLETE = {
+    "stable": (reading(50), {}),
+    "turned off": (FAILING, {"preconditions": ""}),
+    "nothing ran there": (None, {"records": [replace(RECORD, baseline=replace(BASELINE, workloads=()))]}),
+    "no baseline": (None, {"records": [replace(RECORD, baseline=None)]}),
+}
+
+
+@pytest.mark.parametrize(("answer", "facts"), **cases(COMPLETE))
+def test_replacement_closes(answer, facts):
+    assert open_replacements(compared(answer, **facts)) == ()
+
+
+@pytest.mark.parametrize(("facts", "checked"), [({}, True), ({"canary": SOAK.replace("10m", "1h")}, False)])
+def test_replacement_is_marked_once_only_its_workloads_are_missing(facts, checked):
+    poll = compared(FAILING, **facts)
+    (replacement,) = open_replacements(poll)
+    assert (replacement.checked, replacement.available_at) == (checked, RECORD.available_at)
+    assert only_a_run_closes(poll, replacement)
+
+
+def test_replacement_counts_again_once_its_successor_has_a_permit():
+    (replacement,) = open_replacements(compared(FAILING, w="new new old", permits=[permit("w-old", 0)]))
+    assert (replacement.checked, replacement.available_at, replacement.baseline) == (True, None, BASELINE)
+    assert "removing w-3" in replacement.waiting_for
+
+
+@pytest.mark.parametrize(
+    "changes", [{"scale_down": True}, {"pending": (Departure("w-0"),)}, {"successor": ""}, {"available_at": None}]
+)
+def test_comparison_needs_an_available_successor_and_its_hooks(changes):
+    assert comparison_of(compared(), replace(RECORD, **changes)) is None
+
+
+def test_regressions_get_one_inspection_every_fix_and_the_ways_to_accept_them():
+    other = Regression("a/db", "db is down", remedies=(safe("inspect db"), safe("free another claim")))
+    poll = compared(reading(regressions=(WEB, other)))
+    (wait,) = comparison_waits(poll, RECORD)
+    *fixes, accept, waive = wait.remedies
+    assert wait.reason.endswith("web is down; db is down")
+    assert fixes == [*WEB.remedies, other.remedies[1]]
+    assert accept.command == f"{commands.close(poll, RECORD)} --workloads"
+    assert "workload/a/web" in waive.first[0].text
+    assert waive.commands == (commands.cli(poll, "stop"), commands.submit(poll))
+    assert accept.loss is waive.loss is Risk.SAFEGUARDS
+
+
+def test_failed_comparison_shows_its_error_and_offers_to_connect():
+    poll = compared(reading(error="401"))
+    (wait,) = comparison_waits(poll, RECORD)
+    assert "cannot be compared" in wait.reason
+    assert (wait.seen, wait.remedies[0].command) == ("401", commands.cli(poll, "connect"))
+
+
+def test_neither_a_repair_nor_the_successor_itself_is_held():
+    assert waits_before(compared(FAILING, w="broken old new"), "w-1", Loss.BROKEN) == []
+    assert waits_before(compared(FAILING), "w-3") == []
+
+
+REVERTS = {
+    "newer than an up-to-date peer": ("old old new", "w-1", False),
+    "without the broken pod": ("old old new", "w-2", True),
+    "up to date itself": ("new old new", "w-1", True),
+    "no peer is up to date": (OLD, "w-1", True),
+}
+
+
+@pytest.mark.parametrize(("workers", "name", "is_held"), **cases(REVERTS))
+def test_reverted_machine_with_the_broken_pod_may_go(workers, name, is_held):
+    poll = with_machine(compared(FAILING, w=workers), name, created_at=after(-7200))
+    assert bool(waits_before(poll, name)) is is_held
+
+
+EARLIER = {
+    "not compared yet": ({}, {}, ["w-0", ROUTINE]),
+    "without a successor": ({"cp": "new new"}, {"successor": ""}, ["w-0"]),
+    "unavailable": ({"cp": "new new rebooting"}, {}, ["w-0"]),
+    "in its hooks": (hooks("control-plane"), {"pending": (Departure("cp-0"),)}, ["w-0"]),
+}
+
+
+@pytest.mark.parametrize(("facts", "changes", "keys"), **cases(EARLIER))
+def test_earlier_replacement_does_not_hide_a_failing_one(facts, changes, keys):
+    earlier = replace(record("cp", "cp-3", baseline=LATER, available_at=after(-900)), **changes)
+    assert [wait.key for wait in waits_before(compared(FAILING, records=[earlier, RECORD], **facts), "w-1")] == keys
+
+
+@pytest.mark.parametrize(("lasted", "rules"), [(1799, ["workload"]), (1800, ["cycle", "workload"])])
+def test_stuck_workload_that_may_need_a_stranded_worker_is_a_cycle(lasted, rules):
+    poll = compared(reading(lasted=lasted, regressions=(WEB,)), cp="old+v1.34 old+v1.34 new", x="old old")
+    waits = waits_before(poll, "cp-1")
+    assert [wait.rule for wait in waits] == rules
+    assert all(wait.urgent and wait.remedies and wait.key == "cp-1" for wait in waits[:-1])
+
+
+@pytest.mark.parametrize(("name", "age", "expected"), [("w-1", 50, LATER), ("w-1", 51, None), ("w-2", 0, None)])
+def test_only_a_fresh_read_of_its_own_node_is_a_baseline(name, age, expected):
+    assert known_baseline(with_read(compared(), age), name) == expected
+
+
+def test_baseline_from_before_the_permit_or_the_hooks_outranks_a_later_read():
+    permitted = compared(records=[replace(RECORD, name="w-1", departed_at=None)])
+    prepared = compared(run_state={"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, baseline=BASELINE)}})
+    assert known_baseline(with_read(permitted), "w-1") == known_baseline(with_read(prepared), "w-1") == BASELINE
+    assert kept_baseline(compared(), "w-0") is None
+
+
+RECORDS = {
+    "permitted": ({"departed_at": None}, True, LATER),
+    "has one": ({"departed_at": None, "baseline": BASELINE}, False, BASELINE),
+    "picked in place of another": ({"departed": "w-1"}, False, LATER),
+    "left earlier": ({"departed": "w-1"}, True, None),
+    "named after its successor": ({"departed": ""}, False, None),
+}
+
+
+@pytest.mark.parametrize(("changes", "is_stored", "expected"), **cases(RECORDS))
+def test_record_gets_only_the_baseline_of_its_first_machine(changes, is_stored, expected):
+    replacement = replace(record("w", **changes), name="w-1")
+    poll = with_read(compared(records=[replacement] if is_stored else []))
+    assert with_baseline(poll, replacement).baseline == expected
+
+
+@pytest.mark.parametrize(("name", "expected"), [("w-1", True), ("w-2", False), ("w-3", False)])
+def test_only_a_healthy_machine_that_is_no_successor_needs_a_baseline(name, expected):
+    poll = compared(w="old old+broken new")
+    assert needs_a_baseline(poll, removal(), machine_of(poll, name)) is expected
+
+
+def test_each_machine_waits_for_its_baseline():
+    poll = with_read(compared(), error="401")
+    both = removal(machine_of(poll, "w-1"), machine_of(poll, "w-2"))
+    failed, pending = baseline_waits(poll, both)
+    assert (failed.key, failed.seen, failed.remedies[0].command) == ("w-1", "401", commands.cli(poll, "connect"))
+    assert (is_unreadable(failed), is_unreadable(pending)) == (True, False)
+    assert list(baseline_waits(with_read(poll), both)) == [pending]
+
+
+QUERIES = {
+    "may go now": (reading(), {}, True),
+    "waits for the comparison": (None, {}, True),
+    "the comparison fails": (FAILING, {}, False),
+    "the budget is used": (reading(), {"w": "old new+rebooting new"}, False),
+    "a soak ends soon": (reading(), {"canary": SOAK.replace("10m", "20m")}, True),
+    "a soak ends later": (reading(), {"canary": SOAK.replace("10m", "21m")}, False),
+}
+
+
+@pytest.mark.parametrize(("answer", "facts", "is_read"), **cases(QUERIES))
+def test_baseline_is_read_only_shortly_before_the_permit(answer, facts, is_read):
+    queries = workload_queries(with_read(compared(answer, **facts)))
+    assert ("node-w-1" in queries.nodes) is is_read
+    assert queries.comparisons == (Comparison(BASELINE, "node-w-3", RECORD.available_at),)
+
+
+def test_baselines_of_two_rivals_are_read_and_a_kept_one_is_not():
+    run_state = {"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, baseline=BASELINE)}}
+    poll = compared(
+        w="old old old old", w_pool={"replicas": 4, "deletion_order": "Oldest"}, records=[], run_state=run_state
+    )
+    for number in range(1, 5):
+        poll = with_machine(poll, f"w-{number}", created_at=after(number - 300 * 86400))
+    assert workload_queries(poll).nodes == ("node-w-2", "node-w-3")

@@ -1,0 +1,142 @@
+"""When an operator is asked to reboot a freed host, or to leave it alone."""
+
+import pytest
+
+from guards.core.freed import HostStage
+from guards.core.gate import commands
+from guards.core.hosts import advice
+from guards.shared.remedies import Risk
+from tests.support.core.builders import CP, LONG_AGO, after
+from tests.support.gate.polls import cases
+from tests.support.hosts.polls import RISK, ROOK, host, poll_with
+from tests.support.messages import says
+
+IN_USE, LEFT, RELEASED, REBOOTED, RETURNED, WIPING = HostStage
+BY_HAND = {"reboot_freed": False}
+STORAGE = {"storage": ROOK}
+FAILED = {"w": "broken new hostless"}
+PROBLEMS = {
+    "returned": (host(RETURNED), {}, "old installation again"),
+    "slow wipe": (host(WIPING, since=after(-1800)), {}, "not wiped"),
+    "risk": (host(), FAILED, "must not be rebooted"),
+    "risk before another request": (host(REBOOTED, obstacle="data"), FAILED, "must not be rebooted"),
+    "lost after the reboot": (host(REBOOTED, since=after(-600)), {}, "has not reached"),
+    "ignores requests": (host(REBOOTED, since=after(-600), obstacle="no more"), {}, "still runs"),
+    "by hand": (host(), BY_HAND, "by hand"),
+    "storage was read": (host(storage_risks=()), BY_HAND | STORAGE, "by hand"),
+    "storage stays unread": (host(since=after(-120)), BY_HAND | STORAGE, "by hand"),
+    "lasting obstacle": (host(since=after(-120), obstacle="etcd"), {}, "cannot reboot it: etcd"),
+    "silent peer": (host(obstacle="heartbeat"), {"silent": "w-1"}, "cannot reboot"),
+}
+NO_PROBLEMS = {
+    "the run reboots it": (host(since=after(-599)), {}),
+    "wiping": (host(WIPING), FAILED),
+    "rebooting": (host(REBOOTED, since=after(-599)), FAILED),
+    "not released": (host(LEFT, obstacle="in use"), BY_HAND | FAILED | {"silent": "w-2"}),
+    "storage is yet to be read": (host(since=after(-119)), BY_HAND | STORAGE),
+    "recent obstacle": (host(since=after(-119), obstacle="etcd"), {}),
+}
+
+
+@pytest.mark.parametrize(("freed", "facts", "cause"), **cases(PROBLEMS))
+def test_awaited_host_with_a_problem_pages(freed, facts, cause) -> None:
+    poll = poll_with(freed, **facts)
+    (wait,) = advice.host_waits(poll)
+    assert (wait.rule, wait.urgent) == ("freed-host", True)
+    assert says(wait.reason, "s-0", cause)
+    assert list(wait.remedies) == advice.host_remedies(poll) != []
+    assert list(advice.spare_host_findings(poll)) == []
+
+
+@pytest.mark.parametrize(("freed", "facts"), **cases(NO_PROBLEMS))
+def test_host_on_its_way_needs_nobody(freed, facts) -> None:
+    poll = poll_with(freed, **facts)
+    assert advice.host_waits(poll) == advice.host_remedies(poll) == []
+
+
+def test_every_overdue_host_gets_a_remedy() -> None:
+    poll = poll_with(host(REBOOTED, since=LONG_AGO), host(WIPING, 7, since=after(-600)))
+    assert [remedy.command for remedy in advice.host_remedies(poll)] == [
+        "kubectl describe server.metal.sidero.dev s-0",
+        "kubectl describe server.metal.sidero.dev s-7",
+    ]
+
+
+def test_risk_is_announced_even_after_a_request_to_reboot() -> None:
+    (request,) = advice.host_waits(poll_with(host(), **BY_HAND))
+    (warning,) = advice.host_waits(poll_with(host(serving=("w-9",)), **BY_HAND))
+    assert (request.key, warning.key) == ("s-0 w-0 released", "s-0 w-0 released last-copy/w-9")
+
+
+@pytest.mark.parametrize(("freed", "pages"), [(host(), False), (host(RETURNED), True), (host(serving=("w-9",)), True)])
+def test_spare_host_pages_only_if_it_returned_or_holds_data(freed, pages) -> None:
+    poll = poll_with(freed, w="new new", **BY_HAND)
+    (finding,) = advice.spare_host_findings(poll)
+    assert "powercycle" in finding.remedies[-1].command
+    assert advice.urgent_spare_hosts(poll) == ([finding] if pages else [])
+    assert advice.host_waits(poll) == advice.host_remedies(poll) == []
+
+
+TO_KEEP = {
+    "released": (host(installation=""), FAILED, True),
+    "no risk": (host(), {}, False),
+    "rebooted": (host(REBOOTED), FAILED, False),
+    "not needed": (host(number=7), FAILED, False),
+    "identified": (host(LEFT), FAILED, True),
+    "may have a BMC": (host(LEFT, installation=""), FAILED, False),
+    "rebooted by hand": (host(IN_USE, installation=""), FAILED | {"waive": "host-power"}, True),
+}
+
+
+@pytest.mark.parametrize(("freed", "facts", "warns"), **cases(TO_KEEP))
+def test_ending_run_warns_of_a_host_with_a_last_copy(freed, facts, warns) -> None:
+    findings = list(advice.hosts_to_keep(poll_with(freed, **facts)))
+    assert len(findings) == warns
+    assert all(says(finding.advised, "must not be rebooted", "w-1", "rescue") for finding in findings)
+
+
+def test_risk_is_accepted_with_a_waiver_a_stop_and_a_new_run() -> None:
+    poll = poll_with(host(storage_risks=(RISK,)), **STORAGE)
+    repair, _rescue, accept, reboot = advice.host_remedies(poll)
+    assert (repair, accept.loss, reboot.loss) == (*RISK.remedies, Risk.DATA, Risk.DATA)
+    assert "last-copy/pool-a" in accept.first[0].text
+    assert accept.commands == (commands.cli(poll, "stop"), commands.submit(poll))
+
+
+@pytest.mark.parametrize("facts", [FAILED, BY_HAND])
+def test_no_waiver_is_offered_if_no_run_would_then_reboot(facts) -> None:
+    remedies = advice.host_remedies(poll_with(host(serving=("w-9",)), **facts))
+    assert {remedy.ends_with_a_run for remedy in remedies} == {False}
+
+
+REBOOTS = {
+    "checked": ({}, Risk.NOTHING, "reset or reboot"),
+    "no permit": ({"permitted": False}, Risk.DATA, "if the data of w-0 exists elsewhere, reset"),
+    "control plane": ({"scope": CP}, Risk.NOTHING, "reset or reboot"),
+    "withheld worker": ({"stage": REBOOTED, "obstacle": "no more"}, Risk.NOTHING, "reset or reboot"),
+    "withheld member": ({"scope": CP, "obstacle": "etcd"}, Risk.QUORUM, "if etcd has its quorum"),
+    "marked": ({"marked": True}, Risk.NOTHING, "if the work on the host is done"),
+    "not released": ({"stage": LEFT}, Risk.NOTHING, "if its Server has no BMC"),
+}
+
+
+@pytest.mark.parametrize(("changes", "loss", "beginning"), **cases(REBOOTS))
+def test_reboot_by_hand_states_its_conditions_and_its_loss(changes, loss, beginning) -> None:
+    (remedy,) = advice.host_remedies(poll_with(host(since=LONG_AGO, **changes)))
+    assert remedy.loss is loss
+    assert remedy.text.startswith(beginning)
+    assert remedy.command == (
+        "kubectl get server.metal.sidero.dev s-0 -o jsonpath={.status.inUse} | grep -qx false"
+        " && talosctl -e 10.0.0.1 -n 10.0.0.1 get systeminformation -o yaml | grep -qi s-0"
+        " && talosctl -e 10.0.0.1 -n 10.0.0.1 reboot --mode powercycle --wait=false"
+    )
+
+
+def test_returned_member_leaves_etcd_and_the_cluster_before_its_reboot() -> None:
+    (remedy,) = advice.host_remedies(poll_with(host(RETURNED, scope=CP)))
+    assert says(remedy.first, "boot from the network", "joined etcd", "Node node-w-0")
+
+
+def test_host_without_an_address_gets_no_command() -> None:
+    (remedy,) = advice.host_remedies(poll_with(host(RETURNED, addresses=())))
+    assert remedy.commands == ()

@@ -1,0 +1,49 @@
+"""What the record of requests keeps and forgets."""
+
+from dataclasses import replace
+
+from guards.core import request_record
+from guards.core.request_record import ENDED, Ending, Origin, RequestRecord, specs_of, with_ending
+from tests.support.core.builders import CLUSTER, NOON, after
+from tests.support.core.requests import recorded, seen
+
+
+def test_only_the_trigger_and_the_backstop_are_automatic():
+    assert [origin for origin in Origin if origin.is_automatic] == [Origin.TRIGGER, Origin.BACKSTOP]
+
+
+def test_stored_fingerprints_keep_their_value():
+    assert request_record.fingerprint("a", "b") == "7e18f737311b"
+
+
+def test_workers_count_with_the_template_that_they_are_yet_to_get():
+    control_plane, workers = seen().pools
+    pending = replace(seen(), pools=(control_plane, replace(workers, pending_template="b")))
+    assert specs_of(pending) == specs_of(seen(template="b"))
+
+
+def test_generation_is_recorded_only_for_a_known_control_plane():
+    record = request_record.with_generation(RequestRecord(), seen())
+    assert request_record.known_generation(record, seen()) == 2
+    assert request_record.with_generation(RequestRecord(), replace(seen(), pools=())) == RequestRecord()
+
+
+def test_new_request_keeps_only_the_time_of_a_stop_and_unrelated_topics():
+    kept = RequestRecord(stopped_at=NOON, notified={"expiry": NOON})
+    earlier = replace(kept, ending=Ending.STOPPED, started="run", waiting_since=NOON)
+    earlier = request_record.with_notification(earlier, ENDED, NOON)
+    assert set(earlier.notified) == {"expiry", ENDED}
+    request = recorded().request
+    expected = replace(kept, cluster_uid=CLUSTER.uid, request=request)
+    assert request_record.with_request(earlier, seen(), request) == expected
+
+
+def test_only_the_requested_run_records_its_ending():
+    assert with_ending(recorded(None), "earlier", Ending.FULL, NOON) == recorded(Ending.FULL)
+    assert with_ending(recorded(None), "other", Ending.FULL, NOON) == recorded(None)
+
+
+def test_stop_of_any_run_is_recorded_and_outlasts_later_endings():
+    stopped = with_ending(recorded(None), "other", Ending.STOPPED, after(0.5))
+    assert stopped == replace(recorded(Ending.STOPPED), stopped_at=NOON)
+    assert with_ending(stopped, "earlier", Ending.LOST_POD, after(9)) == stopped

@@ -1,0 +1,19 @@
+"""The checks, steps and permissions of every `storage` entry. A change here changes what `connect` grants."""
+
+import pytest
+
+from guards.shared.hooks import Phase
+from guards.shared.storage import Disks, Entry, StorageKind
+from guards.storage.profile import patience, profile_of
+from tests.support.golden_cases import assert_golden
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize("kind", StorageKind)
+def test_profile(kind, disks) -> None:
+    assert_golden("storage-profiles", f"{kind}, {disks}", profile_of(Entry(kind, disks, "storage")))
+
+
+def test_only_the_step_after_a_machine_waits_out_the_grace_period() -> None:
+    entry = Entry(StorageKind.ROOK, Disks.WIPED, grace_seconds=60)
+    assert (patience(entry, Phase.BEFORE_MACHINE), patience(entry, Phase.AFTER_MACHINE)) == (300, 660)

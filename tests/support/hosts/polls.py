@@ -1,0 +1,45 @@
+"""Polls at which the worker w-0 has left Server s-0 with a permit, and its successor w-3 waits for a host."""
+
+from dataclasses import replace
+
+from guards.core.freed import DataRisk, FreedHost, HostStage, ServerState
+from guards.core.poll import Poll
+from guards.shared.remedies import safe
+from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.shared.values import Installation
+from tests.support.core.builders import NOON, WORKERS
+from tests.support.gate.polls import heartbeats, make_poll, record, with_snapshot
+
+ROOK = encode_storage([Entry(StorageKind.ROOK, Disks.WIPED)])
+RISK = DataRisk("pool-a", "pool-a has no other copy", (safe("repair pool-a", "repair"),))
+ANSWER = Installation("10.0.0.1", "s-0", "old", "v1.12.4", boot_time=1000)
+RELEASED_SERVER = ServerState(
+    accepted=True, has_power_management=False, bound=False, in_use=False, clean=False, wiping=False, named_by=()
+)
+
+
+def host(stage: HostStage = HostStage.RELEASED, number: int = 0, **changes) -> FreedHost:
+    """Return the host of a worker. Without changes, a run may reboot it."""
+    rebootable = FreedHost(
+        server=f"s-{number}",
+        machine=f"w-{number}",
+        node=f"node-w-{number}",
+        scope=WORKERS,
+        addresses=(ANSWER.address,),
+        stage=stage,
+        since=NOON,
+        installation=ANSWER.id,
+        permitted=True,
+    )
+    return replace(rebootable, **changes)
+
+
+def poll_with(*hosts: FreedHost, run_state=(), silent: str = "", **changes) -> Poll:
+    """`silent` names a Machine whose Node has no Lease. Without it, the cluster is not connected."""
+    facts = {"w": "new new hostless", "records": [record("w")], "reboot_freed": True, "preconditions": "hosts"}
+    freed_hosts = {freed.server: freed for freed in hosts}
+    poll = make_poll(run_state={"freed_hosts": freed_hosts, **dict(run_state)}, **facts | changes)
+    if not silent:
+        return poll
+    nodes = [machine.node for machine in poll.snapshot.machines if machine.name != silent]
+    return with_snapshot(poll, heartbeats=heartbeats(*nodes))
