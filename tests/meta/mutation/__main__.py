@@ -1,213 +1,126 @@
-"""Mutation testing. Run it with `scripts/test --mutation`, or `python -m tests.meta.mutation [PATH…]`.
+"""Mutation testing. Run it with `scripts/test --mutation`.
 
-A mutant is a function with one small mistake, made by mutmut. The tests that modules.toml names for its module must
-fail. A surviving mutant must be listed in survivors.txt with a justification. Mutants that the type checker rejects are
-skipped, because they could not be committed, and so are mutations of human-readable text.
-
-An interrupted run resumes from build/mutation, as long as no file has changed.
+A mutant is a function with one small mistake. One of the tests that modules.toml names for its module must fail, or
+survivors.txt must say why none can. Mutants of wording, and those that mypy rejects, are not tried.
 """
 
-import difflib
-import hashlib
-import json
-import re
-import shutil
-import subprocess
+import argparse
+import math
+import os
 import sys
-import tempfile
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import chdir
-from dataclasses import dataclass, field
+import warnings
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
-from mutmut.configuration import reset_config
-from mutmut.mutation.data import SourceSpan
-from mutmut.mutation.file_mutation import MutatedFile, mutate_file_contents
-from mutmut.utils.format_utils import get_mutant_name
+import pytest
 
-from tests.meta.mutation.kept import Judgement, Kept
-from tests.meta.mutation.tables import ROOT, Change, Module, change_of, modules, survivors
+from tests.meta.mutation.cache import Cache
+from tests.meta.mutation.functions import Function, Mutant, functions_in
+from tests.meta.mutation.operators import mutants_of
+from tests.meta.mutation.suite import Suite
+from tests.meta.mutation.tables import ROOT, Module, modules, survivors
+from tests.meta.mutation.trial import KILLED, Trial
+from tests.meta.mutation.type_check import well_typed
+from tests.meta.mutation.wording import wording_in
 
-TARGET = 95
-"""The percentage of a module's mutants that its tests must kill."""
 SAMPLE = 50
 """The number of mutants to try for a module that is only sampled."""
-CODE = ("guards", "workflows")
-COPIED = (
-    *(*CODE, "ci", "docs", "overlay", "scripts", "tests"),
-    *("README.md", "action.yml", "hatch_build.py", "pyproject.toml", "rollout.yaml", ".pre-commit-hooks.yaml"),
-    *("rollout.schema.json", "status.schema.json"),
-)
-SETTINGS = f"""[mutmut]
-source_paths = {" ".join(CODE)}
-disable_mutation_types =
-    string.lower
-    string.upper
-do_not_mutate_patterns =
-    def lasting
-    field\\(metadata=
-"""
-"""The mutmut configuration. Code that runs at import is excluded, because no mutant is active yet."""
-_NUMBERED = re.compile(r"x\w*__mutmut_\d+")
+_ROW = "{:<55} {:>7} {:>7} {:>9} {:>9}"
 
 
-@dataclass
-class Mutants:
-    """The mutants to try for one module and their verdicts, by mutant name."""
+def choose_mutants(functions: Mapping[Module, Sequence[Function]], cache: Cache) -> dict[Module, list[Mutant]]:
+    candidates = []
+    of_wording = 0
+    for module_functions in functions.values():
+        for function in module_functions:
+            wording = wording_in(function.definition)
+            for mutant in mutants_of(function, cache):
+                if any(span.contains(mutant.span) for span in wording):
+                    of_wording += 1
+                else:
+                    candidates.append(mutant)
+    typed = well_typed(candidates, cache)
+    print(f"Not tried: {of_wording} mutants of wording, and {len(candidates) - len(typed)} that mypy rejects.")
 
-    module: Module
-    changes: dict[str, Change] = field(default_factory=dict)
-    verdicts: dict[str, str] = field(default_factory=dict)
-
-
-def files() -> Iterator[Path]:
-    """Yield every file that is copied for a mutation run."""
-    for name in COPIED:
-        below = (ROOT / name).rglob("*") if (ROOT / name).is_dir() else [ROOT / name]
-        yield from (path for path in below if path.is_file() and path.suffix != ".pyc")
-
-
-def copied(folder: Path) -> None:
-    """Copy the working tree into `folder`, without `__pycache__`, and write the mutmut configuration."""
-    for name in COPIED:
-        if (ROOT / name).is_dir():
-            shutil.copytree(ROOT / name, folder / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
-        else:
-            shutil.copy(ROOT / name, folder / name)
-    (folder / "setup.cfg").write_text(SETTINGS)
+    chosen = {}
+    for module in functions:
+        mutants = [mutant for mutant in typed if mutant.function.path == module.path]
+        chosen[module] = mutants if module.whole else sorted(mutants, key=lambda mutant: mutant.key)[:SAMPLE]
+    return chosen
 
 
-def mutated(module: Module) -> tuple[Mutants, dict[int, str]]:
-    """Rewrite the module in the temporary copy of the repository to contain its mutants.
+class Run:
+    """A pytest plugin that tries the mutants in place of running the tests, and prints a row for each module."""
 
-    Return them, and a map from line number to mutant name.
-    """
-    source = Path(module.path).read_text()
-    made = mutate_file_contents(module.path, source)
-    names = [name for name, span in made.source_span_by_mutant_name.items() if not _is_prose(source, span)]
-    names.sort(key=lambda name: hashlib.sha256(get_mutant_name(Path(module.path), name).encode()).digest())
-    chosen = names if module.whole else names[: 5 * SAMPLE]  # the type checker refuses three of four at most
-    lines = made.code.splitlines()
-    owners = {
-        line: name
-        for name, span in made.line_span_by_function_name.items()
-        if _NUMBERED.fullmatch(name)
-        for line in range(span.start, span.end + 1)
-    }
-    found = Mutants(module, {name: _change(made, lines, name) for name in chosen})
-    for number, line in enumerate(lines, 1):
-        name = owners.get(number) or next(iter(_NUMBERED.findall(line)), "")
-        if name and name not in found.changes:
-            lines[number - 1] = ""
-    Path(module.path).write_text("\n".join(lines) + "\n")
-    return found, owners
+    def __init__(self, chosen: Sequence[Module], cache: Cache, budget: float) -> None:
+        self._functions = {module: list(functions_in(module.path, Path(module.path).read_text())) for module in chosen}
+        self._mutants = choose_mutants(self._functions, cache)
+        self._cache = cache
+        self._budget = budget
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> bool:
+        if session.testsfailed:
+            raise session.Interrupted("some tests cannot be imported")
+        suite = Suite(session.items, self._functions, self._cache)
+        print(_ROW.format("module", "mutants", "killed", "justified", "unsettled"), flush=True)
+        for module, mutants in self._mutants.items():
+            trial = Trial(module, suite, self._cache, self._budget)
+            for problem in _report(module, trial.verdicts(mutants)):
+                print(f"\n{problem}\n", flush=True)
+                session.testsfailed += 1
+        for test in suite.broken:
+            print(f"{suite.items[test].nodeid} fails without a mutant")
+            session.testsfailed += 1
+        return True
 
-def _is_prose(source: str, span: SourceSpan) -> bool:
-    """Return whether the span is a string literal with a space, and therefore human-readable text."""
-    text = source.splitlines()[span.start_line - 1][span.start_column : span.end_column]
-    return span.start_line == span.end_line and text[:1] in "'\"" and text[-1:] in "'\"" and " " in text
-
-
-def _change(made: MutatedFile, lines: Sequence[str], name: str) -> Change:
-    def body(name: str) -> list[str]:
-        span = made.line_span_by_function_name[name]
-        plain = name.rpartition("__mutmut_")[0].removeprefix("x_").rpartition("ǁ")[-1]  # of a method: xǁClassǁmethod
-        return [line.replace(name, plain) for line in lines[span.start - 1 : span.end]]
-
-    original = f"{name.rpartition('__mutmut_')[0]}__mutmut_orig"
-    return change_of("\n".join(difflib.unified_diff(body(original), body(name), n=0, lineterm="")))
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_makereport(self, item: pytest.Item) -> None:
+        # Formatting a traceback takes longer than most tests.
+        item.repr_failure = item._repr_failure_py = lambda *_, **__: "failed"
 
 
-def refused(owners: dict[str, dict[int, str]]) -> dict[str, set[str]]:
-    """Return the mutants that the type checker rejects, by module path."""
-    command = (sys.executable, "-m", "mypy", "--no-warn-unused-ignores", "--output", "json", *owners)
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    found: dict[str, set[str]] = defaultdict(set)
-    for line in filter(str.strip, done.stdout.splitlines()):
-        said = json.loads(line)
-        if said["severity"] == "error":
-            found[said["file"]].add(owners[said["file"]].get(said["line"], ""))
-    if done.returncode not in (0, 1):
-        sys.exit(f"mypy ended with {done.returncode}:\n{done.stdout[-3000:]}{done.stderr}")
-    return found
+def _report(module: Module, verdicts: Mapping[Mutant, str]) -> Iterator[str]:
+    """Print a module's row, and yield its problems."""
+    listed = set(survivors(module.path))
+    alive = [mutant for mutant, verdict in verdicts.items() if verdict != KILLED]
+    unsettled = [mutant for mutant in alive if mutant.change not in listed]
+    counts = (len(verdicts), len(verdicts) - len(alive), len(alive) - len(unsettled), len(unsettled))
+    print(_ROW.format(module.path, *counts), flush=True)
+    for mutant in unsettled:
+        yield f"{module.path}: {mutant.function.name}: {verdicts[mutant]}\n{mutant.change}"
+    outdated = listed - {mutant.change for mutant in alive}
+    if not module.whole:  # a listed mutant need not be in the sample
+        outdated &= {mutant.change for mutant in verdicts}
+    for change in outdated:
+        yield f"{module.path}: listed in survivors.txt, but no survivor\n{change}"
 
 
-def tried(all_mutants: Sequence[Mutants]) -> Iterator[Mutants]:
-    """Run the tests, and yield each module's mutants as soon as their verdicts are complete."""
-    plan = {
-        each.module.path: {
-            "tests": each.module.tests,
-            "mutants": [get_mutant_name(Path(each.module.path), name) for name in each.changes],
-        }
-        for each in all_mutants
-    }
-    Path("plan.json").write_text(json.dumps(plan))
-    command = (sys.executable, "-m", "tests.meta.mutation.trial", "plan.json")
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        assert process.stdout
-        for each in all_mutants:
-            for name, line in zip(each.changes, process.stdout, strict=False):
-                each.verdicts[name] = json.loads(line)
-            if len(each.verdicts) < len(each.changes):
-                sys.exit(f"no verdict for the mutants of {each.module.path}: the tests ended with {process.wait()}")
-            yield each
-
-
-def judge(mutants: Mutants, listed: Iterable[Change]) -> Judgement:
-    path, count = mutants.module.path, len(mutants.verdicts)
-    alive = {
-        mutants.changes[name]: what for name, what in mutants.verdicts.items() if what not in ("killed", "timeout")
-    }
-    killed = sum(what in ("killed", "timeout") for what in mutants.verdicts.values())
-    share = 100 * killed / count if count else 100
-    too_few = f"{path}: {share:.1f} % of the mutants were noticed, {TARGET} % are expected"
-    unlisted = alive.keys() - set(listed)
-    wrong = (
-        *([too_few] if share < TARGET else []),
-        *(f"{path}: {alive[change]}, and not in survivors.txt:\n{change}" for change in unlisted),
-        *(
-            f"{path}: listed in survivors.txt, and no survivor (any more):\n{change}"
-            for change in set(listed) - alive.keys()
-        ),
-    )
-    return Judgement(f"{path:<45} {count:>7} {killed:>7} {count - killed:>9} {share:>6.1f} %", wrong)
-
-
-def judged(chosen: Sequence[Module]) -> Iterator[tuple[Module, Judgement]]:
-    """Try the mutants of these modules, and yield each module with its result."""
-    with tempfile.TemporaryDirectory(prefix="mutants-") as folder, chdir(folder):
-        copied(Path(folder))
-        reset_config()
-        made = {module.path: mutated(module) for module in chosen}
-        no_mutants = refused({path: owners for path, (_, owners) in made.items()})
-        all_mutants = [mutants for mutants, _ in made.values()]
-        for each in all_mutants:
-            real = [name for name in each.changes if name not in no_mutants[each.module.path]]
-            each.changes = {name: each.changes[name] for name in (real if each.module.whole else real[:SAMPLE])}
-        for each in tried(all_mutants):
-            yield each.module, judge(each, set(survivors(each.module.path)))
-
-
-def main(paths: Sequence[str]) -> None:
-    chosen = [module for module in modules() if not paths or module.path.startswith(tuple(paths))]
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="scripts/test --mutation", description=__doc__)
+    parser.add_argument("paths", nargs="*", metavar="PATH", help="try every mutant of the modules that begin so")
+    parser.add_argument("--resume", action="store_true", help="keep the results of unchanged functions and tests")
+    parser.add_argument("--budget", type=float, default=math.inf, help="give a mutant up after so many seconds")
+    options = parser.parse_args()
+    chosen = modules()
+    if options.paths:
+        chosen = [replace(module, whole=True) for module in chosen if module.path.startswith(tuple(options.paths))]
     if not chosen:
-        sys.exit(f"mutation: no module of tests/meta/mutation/modules.toml begins with {' or '.join(paths)}")
-    kept = Kept(ROOT / "build/mutation", files())
-    known = {module: kept.read(module.path) for module in chosen}
-    before = [judgement for judgement in known.values() if judgement]
-    left = [module for module, judgement in known.items() if not judgement]
-    print(f"{'module':<45} {'mutants':>7} {'killed':>7} {'survivors':>9}")
-    print(*(each.line for each in before), sep="\n", end="\n" if before else "", flush=True)
-    wrong = [text for each in before for text in each.wrong]
-    for module, judgement in judged(left) if left else ():
-        kept.write(module.path, judgement)
-        print(judgement.line, flush=True)
-        wrong += judgement.wrong
-    if wrong:
-        sys.exit("\n" + "\n\n".join(wrong))
+        parser.error(f"no module of tests/meta/mutation/modules.toml begins with {' or '.join(options.paths)}")
+
+    os.chdir(ROOT)
+    warnings.simplefilter("ignore", SyntaxWarning)
+    tests = set()
+    for module in chosen:
+        tests.update(module.tests)
+    with closing(Cache(ROOT / "build/mutation/cache.sqlite")) as cache:
+        if not options.resume:  # these also depend on the code that a function or test calls
+            cache.forget("typed", "coverage", "passed", "killed")
+        arguments = ["-qq", "--assert=plain", "--capture=sys", "-p", "no:cacheprovider"]
+        return pytest.main([*arguments, *sorted(tests)], plugins=[Run(chosen, cache, options.budget)])
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    sys.exit(main())

@@ -1,131 +1,137 @@
-"""Try each mutant: `python -m tests.meta.mutation.trial PLAN`, run in a copy of the repository that holds the mutants.
+"""Try the mutants of one module: run the tests that reach the changed statement, until one fails.
 
-One pytest session imports all tests once. Each mutant gets a forked process, which runs the module's tests that call
-the mutated function until one fails. Tests that have killed other mutants go first, then the quickest.
+A fork costs more than most tests, so the mutants share one. A mutant could leave something behind there that fails a
+later test. So a failure counts only if the test passes again in that fork, after the last mutant is undone.
 """
 
-import json
-import os
-import select
-import signal
-import sys
 import time
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-import pytest
-from _pytest.runner import runtestprotocol
-from mutmut.mutation import trampoline
+from tests.meta.mutation.cache import Cache
+from tests.meta.mutation.forks import in_fork, limit_time
+from tests.meta.mutation.functions import Mutant
+from tests.meta.mutation.suite import Suite
+from tests.meta.mutation.tables import Module
 
-PATIENCE = 20.0
-"""The seconds added to the time limit of a mutant's tests, which is needed because a mutant may
-loop or wait forever.
-"""
+KILLED = "killed"
+_UNMUTATED = ""
+"""It stands for the key of a mutant when a killer is run again."""
 
 
 class Trial:
-    """A pytest plugin that replaces the test loop to try mutants. `plan` maps each module to its tests and mutants."""
+    """`budget` is the processor time after which the search for a mutant's killer is given up."""
 
-    def __init__(self, plan: dict[str, dict[str, list[str]]]) -> None:
-        self._plan = plan
-        self._called: dict[str, set[str]] = {}
-        """The functions that each test calls, by their mutmut names."""
-        self._seconds: dict[str, float] = {}
-        self._noticed: Counter[str] = Counter()
-        """The number of mutants that each test was the first to kill."""
+    def __init__(self, module: Module, suite: Suite, cache: Cache, budget: float) -> None:
+        self._module = module
+        self._suite = suite
+        self._cache = cache
+        self._budget = budget
+        self._untried: dict[str, set[str]] = {}
+        """The tests that may yet kill each mutant, by its key."""
+        self._last_killers: dict[str, str | None] = {}
+        self._kills: dict[object, Counter[str]] = defaultdict(Counter)
+        """How many mutants each test has killed, by function and by statement."""
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_runtestloop(self, session: pytest.Session) -> bool:
-        if session.testsfailed:
-            raise session.Interrupted("some tests cannot be imported")
-        session.config.option.tbstyle = "native"  # tracebacks are unused, and the long form parses every file
-        self._learn(session.items)
-        for row in self._plan.values():
-            mine = [item for item in session.items if item.nodeid.startswith(tuple(row["tests"]))]
-            for mutant in row["mutants"]:
-                print(json.dumps(self._try(mutant, mine)), flush=True)
-        return True
+    def verdicts(self, mutants: Sequence[Mutant]) -> dict[Mutant, str]:
+        tests = set(self._suite.tests_of(self._module))
+        alive = [mutant for mutant in mutants if self._cache.get("killed", mutant.key) not in tests]
+        coverage = self._suite.coverage(self._module) if alive else {}
+        for mutant in alive:
+            passed = self._cache.get("passed", mutant.key) or ()
+            self._untried[mutant.key] = set(coverage[mutant.statement]).difference(passed)
+            self._last_killers[mutant.key] = self._cache.get("last killer", mutant.key)
+        self._try([mutant for mutant in alive if self._untried[mutant.key]])
 
-    def _learn(self, items: Sequence[pytest.Item]) -> None:
-        """Record the functions that each test calls and its duration. Exit if a test fails without a mutant."""
-        known = Path("called.jsonl")
+        verdicts = dict.fromkeys(mutants, KILLED)
+        for mutant in alive:
+            if not coverage[mutant.statement]:
+                verdicts[mutant] = "not reached"
+            elif self._cache.get("killed", mutant.key) not in tests:
+                verdicts[mutant] = "undecided" if self._untried[mutant.key] else "survived"
+        return verdicts
 
-        def learn() -> bool:
-            called: set[str] = set()
-            trampoline.record_trampoline_hit = lambda name, caller=None: called.add(name)
-            trampoline.set_mutant_under_test("stats")
-            with known.open("w") as file:
-                for item, after in zip(items, [*items[1:], None], strict=True):
-                    called.clear()
-                    began = time.monotonic()
-                    passed = _passes(item, after)
-                    print(json.dumps([item.nodeid, passed, time.monotonic() - began, sorted(called)]), file=file)
-            return True
+    def _try(self, mutants: Sequence[Mutant]) -> None:
+        if not mutants:
+            return
+        events, looped = in_fork(self._run(mutants))
+        passes = defaultdict(list)
+        for key, test, passed in events:
+            if passed:
+                passes[key].append(test)
+        killers = {key: test for key, test, passed in events if passed is False}
+        last_key, last_test, last_result = events[-1]
+        was_stopped = last_result is None
 
-        _forked(learn, float("inf"))
-        rows = [json.loads(line) for line in known.read_text().splitlines()]
-        failed = [name for name, passed, *_ in rows if not passed]
-        if failed or len(rows) != len(items):
-            sys.exit(f"without any mutant these tests fail: {', '.join(failed) or 'the last ones'}")
-        self._seconds = {name: seconds for name, _, seconds, _ in rows}
-        self._called = {name: set(called) for name, *_, called in rows}
+        doubtful = []
+        for mutant in mutants:
+            self._record_passes(mutant, passes[mutant.key])
+            killer = killers.get(mutant.key)
+            if killer in passes[_UNMUTATED]:
+                self._record_kill(mutant, killer)
+            elif looped and mutant.key == last_key and len(mutants) == 1:
+                self._record_kill(mutant, last_test)
+            elif killer or (was_stopped and self._untried[mutant.key]):
+                self._last_killers[mutant.key] = self._suite.items[killer or last_test].nodeid
+                doubtful.append(mutant)
+        if len(mutants) > 1:
+            self._try_apart(doubtful, last_key if was_stopped else _UNMUTATED)
 
-    def _try(self, mutant: str, items: Sequence[pytest.Item]) -> str:
-        function = mutant.rpartition("__mutmut_")[0]
-        mine = [item for item in items if function in self._called[item.nodeid]]
-        mine.sort(key=lambda item: (-self._noticed[item.nodeid], self._seconds[item.nodeid]))
-        if not mine:
-            return "no tests"
-        noticed = Path("noticed.txt").absolute()
-        noticed.write_text("")
+    def _try_apart(self, mutants: Sequence[Mutant], culprit: str) -> None:
+        """Give the mutant that has spoilt a fork one of its own. If that mutant is unknown, give each one its own."""
+        if culprit:
+            self._try([mutant for mutant in mutants if mutant.key != culprit])
+        for mutant in mutants:
+            if not culprit or mutant.key == culprit:
+                self._try([mutant])
 
-        def survives() -> bool:
-            trampoline.set_mutant_under_test(mutant)
-            for item, after in zip(mine, [*mine[1:], None], strict=True):
-                if not _passes(item, after):
-                    noticed.write_text(item.nodeid)
-                    return False
-            return True
+    def _record_passes(self, mutant: Mutant, tests: list[str]) -> None:
+        self._untried[mutant.key].difference_update(tests)
+        self._cache.put("passed", mutant.key, tests + (self._cache.get("passed", mutant.key) or []))
 
-        verdict = _forked(survives, PATIENCE + 20 * sum(self._seconds[item.nodeid] for item in mine))
-        self._noticed[noticed.read_text()] += 1
-        return verdict
+    def _record_kill(self, mutant: Mutant, test: str) -> None:
+        self._cache.put("killed", mutant.key, test)
+        self._cache.put("last killer", mutant.key, self._suite.items[test].nodeid)
 
+    def _run(self, mutants: Sequence[Mutant]) -> Iterator[tuple[str, str, bool | None]]:
+        """Yield a mutant's key and a test twice: with None before the test, and then with whether it has passed."""
+        killers = set()
+        for mutant in mutants:
+            self._suite.forget_results(self._module)
+            give_up_at = time.process_time() + self._budget
+            with mutant.active():
+                for test in self._by_promise(mutant):
+                    yield mutant.key, test, None
+                    passed = self._passes_in_time(test)
+                    yield mutant.key, test, passed
+                    if not passed:
+                        killers.add(test)
+                        self._kills[mutant.statement][test] += 1
+                        self._kills[mutant.function.key][test] += 1
+                    if not passed or time.process_time() > give_up_at:
+                        break
+        self._suite.forget_results(self._module)
+        for test in killers:
+            yield _UNMUTATED, test, None
+            yield _UNMUTATED, test, self._passes_in_time(test)
 
-def _passes(item: pytest.Item, after: pytest.Item | None) -> bool:
-    if worlds := sys.modules.get("tests.support.remediation.stuck_worlds"):
-        worlds.stuck.cache_clear()  # a cached world was built without the mutant
-    return not any(report.failed for report in runtestprotocol(item, log=False, nextitem=after))
+    def _passes_in_time(self, test: str) -> bool:
+        limit_time(1 + 10 * self._suite.seconds[test])
+        return self._suite.passes(test)
 
-
-def _forked(holds: Callable[[], bool], limit: float) -> str:
-    """Call `holds` in a fork.
-
-    Return "survived" if true, "killed" if false or it raises, "timeout" after `limit` seconds.
-    """
-    ended, held_open = os.pipe()  # it becomes readable when the fork exits
-    pid = os.fork()
-    if not pid:
-        code = 1
-        try:
-            nowhere = os.open(os.devnull, os.O_RDWR)
-            for stream in (0, 1, 2):
-                os.dup2(nowhere, stream)
-            code = 0 if holds() else 1
-        finally:
-            os._exit(code)
-    os.close(held_open)
-    in_time, *_ = select.select([ended], [], [], None if limit == float("inf") else limit)
-    os.close(ended)
-    if not in_time:
-        os.kill(pid, signal.SIGKILL)
-    _, status = os.waitpid(pid, 0)
-    return "timeout" if not in_time else "survived" if status == 0 else "killed"
-
-
-if __name__ == "__main__":
-    plan = json.loads(Path(sys.argv[1]).read_text())
-    files = sorted({test for row in plan.values() for test in row["tests"]})
-    options = ["-s", "-p", "no:cacheprovider", "-p", "no:terminal", f"--basetemp={Path.cwd()}/tmp"]
-    sys.exit(pytest.main([*options, *files], plugins=[Trial(plan)]))
+    def _by_promise(self, mutant: Mutant) -> list[str]:
+        """Put the mutant's last killer first, and order the others by their time and their chance of killing it."""
+        namesake = f"/test_{Path(self._module.path).name}"
+        cases: Counter[str] = Counter()
+        costs = {}
+        for test in sorted(self._untried[mutant.key]):
+            name = self._suite.items[test].nodeid
+            function_name = name.partition("[")[0]
+            cases[function_name] += 1  # one more case of the same test is less likely to find something new
+            chance = (1 if namesake in name else 0.1) / cases[function_name]
+            if test not in self._suite.fresh:  # a new test was probably written for a survivor
+                chance /= 100
+            chance += 20 * self._kills[mutant.statement][test] + 5 * self._kills[mutant.function.key][test]
+            costs[test] = -1 if name == self._last_killers[mutant.key] else self._suite.seconds[test] / chance
+        return sorted(costs, key=costs.__getitem__)
