@@ -62,9 +62,9 @@ class Follower:
     """A callback that receives a message when the run is suspended or queued."""
     workflow: Object = field(default_factory=dict, init=False)
     """The Workflow as last read."""
-    _told: suspensions.Suspension | None = None
-    _suspended: bool = False
-    _queued: datetime | None = None
+    _last_suspension: suspensions.Suspension | None = None
+    _was_suspended: bool = False
+    _queued_since: datetime | None = None
     _unreachable_since: datetime | None = None
 
     def to_the_end(self, timeout: timedelta | None) -> Result:
@@ -74,9 +74,9 @@ class Follower:
         """
         started = self.clock.now()
         while True:
-            found = self._look()
-            if found is not None:
-                return found
+            result = self._poll()
+            if result is not None:
+                return result
             left = LOOK if timeout is None else (started + timeout - self.clock.now()).total_seconds()
             if timeout is not None and left <= 0:
                 return Unfinished(
@@ -84,7 +84,7 @@ class Follower:
                 )
             self.clock.wait(min(LOOK, left))
 
-    def _look(self) -> Result | None:
+    def _poll(self) -> Result | None:
         try:
             workflow = self.cluster.get(WORKFLOW, self.namespace, self.name)
         except NotFound:
@@ -92,23 +92,31 @@ class Follower:
                 return deleted(self.namespace, self.name)
             return unknown(f"Workflow {self.namespace}/{self.name} is gone")
         except Unreachable as error:
-            return self._could_not(error)
+            return self._note_outage(error)
         self._unreachable_since = None
         if workflow["metadata"].get("uid") != self.uid:
             return unknown(f"Workflow {self.namespace}/{self.name} is another one of the same name")
         self.workflow = workflow
-        if self.tell and (suspension := suspensions.active(workflow)) and suspension != self._told:
-            self._told = suspension
-            self.tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
-        was_suspended, self._suspended = self._suspended, is_suspended(workflow)
-        if self.tell and self._suspended and not was_suspended:
-            self.tell(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
-        if self.tell and (since := waiting_since(workflow)) and since != self._queued:
-            self._queued = since
-            self.tell(f"{self.name} {Queued(since, None)}")
+        if self.tell:
+            self._report_new_waits(workflow, self.tell)
         return result_of(workflow)
 
-    def _could_not(self, error: Unreachable) -> Result | None:
+    def _report_new_waits(self, workflow: Object, tell: Callable[[str], object]) -> None:
+        suspension = suspensions.active(workflow)
+        if suspension and suspension != self._last_suspension:
+            self._last_suspension = suspension
+            tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
+
+        if is_suspended(workflow) and not self._was_suspended:
+            tell(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
+        self._was_suspended = is_suspended(workflow)
+
+        queued_since = waiting_since(workflow)
+        if queued_since and queued_since != self._queued_since:
+            self._queued_since = queued_since
+            tell(f"{self.name} {Queued(queued_since, None)}")
+
+    def _note_outage(self, error: Unreachable) -> Result | None:
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
         if now - self._unreachable_since < OUTAGE_LIMIT:
@@ -124,19 +132,20 @@ def result_of(workflow: Object) -> Result | None:
     Without a report the outcome is unknown, unless a person has stopped the run.
     """
     result = _reported_result(workflow)
-    return result and as_stop(workflow, result)
+    return as_stop(workflow, result) if result else None
 
 
 def _reported_result(workflow: Object) -> Result | None:
-    phase, message = text(workflow, "status", "phase"), text(workflow, "status", "message") or "without a message"
+    phase = text(workflow, "status", "phase")
+    message = text(workflow, "status", "message") or "without a message"
     if phase not in _ENDED:
         return None
     if ended := without_slot(workflow):  # past the deadline that `stop` sets, Argo does not wait for the report
         return ended
-    found = reports(workflow)
-    if not found:
+    attempts = reports(workflow)
+    if not attempts:
         return unknown(f"the Workflow ended as {phase} ({message}) without its report")
-    report = found[-1]
+    report = attempts[-1]
     if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":  # artifact store is down
         return Result(Exit.DONE, f"{_summary(workflow)}; Argo could not store the report: {text(report, 'message')}")
     if text(report, "phase") != "Succeeded":
@@ -150,9 +159,9 @@ def _reported_result(workflow: Object) -> Result | None:
     return Result(Exit.DONE, _summary(workflow))
 
 
-def unknown(why: str) -> Result:
+def unknown(reason: str) -> Result:
     """Return the result of a run whose outcome cannot be determined."""
-    return Result(Exit.BUG, f"outcome not established: {why}. Next: capi-rollout plan")
+    return Result(Exit.BUG, f"outcome not established: {reason}. Next: capi-rollout plan")
 
 
 def _summary(workflow: Object) -> str:

@@ -66,9 +66,9 @@ class HostKeeper:
     def before_decision(self, poll: Poll) -> Poll:
         """Return the poll with the next hosts recorded, and with the freed ones at their current stage."""
         poll = with_next_hosts(poll)
-        if _identified(poll):
+        if _has_identified_host(poll):
             self.session.renew_and_store(poll)  # no permit is granted until the Lease has the installation
-        if not _follows(poll) or not _is_due(self._read_at, poll):
+        if not _has_hosts_to_follow(poll) or not _is_due(self._read_at, poll):
             return poll
         self._read_at = poll.now
         try:
@@ -80,7 +80,7 @@ class HostKeeper:
 
     def after_decision(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Reboot a host if one is due. A step that ends reboots none, because nothing would follow it."""
-        if verdict.exit is not None or not _follows(poll):
+        if verdict.exit is not None or not _has_hosts_to_follow(poll):
             return poll, verdict
         watched = [host for host in left_hosts(poll) if needs_storage_read(poll, host)]
         has_work = bool(watched or reboots.due_hosts(poll))
@@ -90,13 +90,13 @@ class HostKeeper:
                 self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
                 poll = with_host(poll, self._with_storage_risks(poll, host))
             for host in reboots.due_hosts(poll):
-                poll = self._attend(poll, host)
+                poll = self._try_reboot(poll, host)
             self._tried_at = self.clock.now()
             if any(host.storage_risks != poll.run_state.freed_hosts[host.server].storage_risks for host in watched):
                 within = AT_ONCE
         return poll, replace(verdict, poll_within=min(verdict.poll_within, within))
 
-    def _attend(self, poll: Poll, host: FreedHost) -> Poll:
+    def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
         if awaits_first_heartbeats(poll):
             return poll
         try:
@@ -112,9 +112,9 @@ class HostKeeper:
             _withhold_for(_why_data_needs_it(poll, host))
             return self._reboot(poll, host, talos, answer)
         except (Withheld, TalosError, KubeError, Lost) as error:
-            return self._withheld(poll, host, str(error))
+            return self._note_obstacle(poll, host, str(error))
 
-    def _withheld(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
+    def _note_obstacle(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
         obstacle = printable(reason, 400)
         self._log_once(poll, f"{host} is not rebooted: {obstacle}")
         if host.stage is HostStage.RELEASED and data_risks(poll, host):
@@ -149,14 +149,14 @@ class HostKeeper:
             _withhold_for(reboots.why_still_needed(poll, host, boot_service_nodes(self.cluster)))
             self._require_authority(poll)
             self._require_released(host)
-            recorded = self._recorded(poll, host, answer)
+            recorded = self._record_request(poll, host, answer)
 
             # Everything is read again, because connecting and the Lease's write may have taken long.
             read_from = self.clock.now()
             host = self._with_storage_risks(poll, host)
             began_at += self.clock.now() - read_from  # a large storage system has a time limit of its own
             if obstacle := _why_data_needs_it(replace(poll, snapshot=self.look_again()), host):
-                return self._withheld(poll, host, obstacle)  # this also takes back the record
+                return self._note_obstacle(poll, host, obstacle)  # this also takes back the record
             self._require_authority(poll)
 
             host = recorded
@@ -185,7 +185,7 @@ class HostKeeper:
     def _require_released(self, host: FreedHost) -> None:
         _withhold_for(reboots.why_not_released(read_servers(self.cluster, [host.server]).get(host.server)))
 
-    def _recorded(self, poll: Poll, host: FreedHost, answer: Installation) -> FreedHost:
+    def _record_request(self, poll: Poll, host: FreedHost, answer: Installation) -> FreedHost:
         """Record the request before it is sent. The write is a compare-and-swap, so it also proves the Lease."""
         now = poll.snapshot.server_time
         recorded = replace(
@@ -207,11 +207,11 @@ def _why_data_needs_it(poll: Poll, host: FreedHost) -> str:
     return risks[0].text if risks else why_peers_may_be_dead(poll, host)
 
 
-def _follows(poll: Poll) -> bool:
+def _has_hosts_to_follow(poll: Poll) -> bool:
     return bool(left_hosts(poll)) and reads_servers(poll)
 
 
-def _identified(poll: Poll) -> bool:
+def _has_identified_host(poll: Poll) -> bool:
     return any(host.installation and host.stage is HostStage.IN_USE for host in poll.run_state.freed_hosts.values())
 
 

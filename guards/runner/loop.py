@@ -13,20 +13,19 @@ from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
 from guards.core.rollout.agenda import needs_current_preconditions, with_rounds, without_rounds
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages import log_lines
-from guards.core.rollout.messages.machine_events import Observed, changes, observe
 from guards.core.rollout.messages.notifications import waiting
 from guards.core.rollout.rules.waiting import with_waits
+from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
 from guards.core.workloads import WorkloadSource
 from guards.exits import Exit
 from guards.kube.access import Kind
-from guards.kube.capi.events import announce_wait
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
 from guards.probes.prober import LONGEST, SLOW, Prober
+from guards.runner.announcer import Announcer
 from guards.runner.forecaster import Forecaster
 from guards.runner.gatekeeper import Gatekeeper
 from guards.runner.host_keeper import HostKeeper
@@ -82,14 +81,14 @@ class Poller:
 
     def reachable(self, ask: Callable[[], T]) -> T:
         """Return the result of the read-only call `ask`, retrying through outages."""
-        handled = False
+        is_outage_handled = False
         while True:
             try:
                 answer = ask()
             except (Unreachable, Malformed) as error:
-                handled = handled or self.on_outage()
-                self._could_not(error)
-                self._rest(self.observer.pace.owed())
+                is_outage_handled = is_outage_handled or self.on_outage()
+                self._note_failure(error)
+                self._sleep(self.observer.pace.owed())
                 self._changed |= self.clock.wait(RETRY_AFTER.total_seconds())
             else:
                 self._unreachable_since = None
@@ -100,14 +99,14 @@ class Poller:
         """Sleep for `period`, or return True early once a watched object changes and the rate limit allows a poll."""
         self.reachable(self.observer.watch)
         seconds = period.total_seconds()
-        still = min(self.observer.pace.owed(), seconds)
-        self._rest(still)
-        if still == seconds:
+        throttle = min(self.observer.pace.owed(), seconds)
+        self._sleep(throttle)
+        if throttle == seconds:
             return False
-        self._changed = self._changed or self.clock.wait(seconds - still)
+        self._changed = self._changed or self.clock.wait(seconds - throttle)
         return bool(self._changed)
 
-    def _rest(self, seconds: float) -> None:
+    def _sleep(self, seconds: float) -> None:
         """Sleep for `seconds` without waking early.
 
         Record which Kubernetes kinds change meanwhile, so that the next poll rereads them.
@@ -125,13 +124,20 @@ class Poller:
         return replace(self.observer.poll(), heartbeats=self.heartbeats())
 
     def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
-        snapshot = self._probed(self.prober, kinds, fresh=fresh) if self.prober else self.observer.poll(kinds)
+        if self.prober:
+            snapshot = self._read_with_preconditions(self.prober, kinds, fresh=fresh)
+        else:
+            snapshot = self.observer.poll(kinds)
         if self.workloads:
             snapshot = replace(snapshot, workloads=self.workloads.readings())
-        snapshot = replace(snapshot, boot=boot) if (boot := self.boot()) else snapshot
-        return replace(snapshot, heartbeats=found) if (found := self.heartbeats()) else snapshot
+        if boot := self.boot():
+            snapshot = replace(snapshot, boot=boot)
+        if heartbeats := self.heartbeats():
+            snapshot = replace(snapshot, heartbeats=heartbeats)
+        return snapshot
 
-    def _probed(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:
+    def _read_with_preconditions(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:
+        """Read the cluster and probe its preconditions. After slow probes, read it again for current lists."""
         snapshot = self.observer.poll(kinds)
         began = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)
@@ -148,7 +154,8 @@ class Poller:
         has_gap = snapshot.after_failure or _node_transitions(later) != _node_transitions(snapshot)
         return prober.carried_over(snapshot, replace(later, after_failure=has_gap))
 
-    def _could_not(self, error: KubeError) -> None:
+    def _note_failure(self, error: KubeError) -> None:
+        """Log the failed read, and raise OutageTooLong once the outage has lasted for OUTAGE_LIMIT."""
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
         self._errors.add(error.exit)
@@ -186,76 +193,118 @@ def supervise(
     """
     run_state = session.begin(first)
     snapshot = first
-    scope = session.step
-    announced: set[str] = set()
-    forecaster = Forecaster(poller.journal, session, notifier)
-    recorded: dict[str, Observed] | None = None
-    gatekeeper, host_keeper = _keepers(poller, session)
+    phases = _Phases(poller, session, remediator, notifier)
     while True:
-        poll = forecaster.announce(advance(session.caught_up(run_state), snapshot, poller.observer.parameters))
-        if poll.run_state.progress != run_state.progress:
-            poller.observer.pace.forgive()
-        if gatekeeper is not None:
-            poll = gatekeeper.with_workflow(poll)
-            if poller.prober and needs_current_preconditions(poll, scope):
-                run_state = poll.run_state
-                snapshot = poller.poll(whole=True)
-                continue
-            poll = with_rounds(poll, scope)
-        if host_keeper is not None:
-            poll = host_keeper.before_decision(poll)
-        poll = with_waits(poll, scope)
-        before = recorded
-        recorded = observe(poll)
-        poller.journal.record(
-            changes(poll.now, before, recorded), poll.run_state.replaced, poll.run_state.updated_machines
-        )
-        verdict = decide(poll, scope)
-        poll, verdict = _after_decision(poll, verdict, gatekeeper, host_keeper, remediator)
-        ending = without_rounds(poll, verdict.sentence) if verdict.exit is not None else None
-        session.renew_and_store(ending or poll)  # persist this poll's state before acting on its verdict
-        poller.journal.say(poll.now, *log_lines.lines(verdict))
-        poller.journal.progress(*log_lines.weighted_progress(poll))
-        if ending is not None:
-            return end_step(verdict, session, ending, notifier)
-        for message in waiting(poll, verdict, scope):
-            if message.id not in announced:
-                announce_wait(poller.observer.cluster, poller.clock, poll, message)
-                announced.add(message.id)
-        if notifier is not None:
-            poll = forecaster.repeat(notifier.after_poll(poll, verdict))
-        rest(poller, session, poll, verdict.poll_within)
-        also = gatekeeper.renewal.to_relist() if gatekeeper else frozenset()
+        poll = phases.update_state(run_state, snapshot)
+        if phases.needs_fresh_preconditions(poll):
+            run_state = poll.run_state
+            snapshot = poller.poll(whole=True)
+            continue
+        poll = phases.schedule_hooks_and_waits(poll)
+        phases.log_machine_changes(poll)
+        verdict = decide(poll, session.step)
+
+        verdict = phases.write_permits(poll, verdict)
+        poll, verdict = phases.reboot_or_remediate(poll, verdict)
+        if verdict.exit is not None:  # only now, because each of the two phases above can end the step
+            return phases.revoke_and_end(poll, verdict)
+
+        phases.store_and_log(poll, verdict)
+        poll = phases.notify(poll, verdict)
         run_state = poll.run_state
-        snapshot = poller.poll(whole=verdict.relist, also=also)
+        snapshot = phases.wait_and_read(poll, verdict)
 
 
-def _keepers(poller: Poller, session: Session) -> tuple[Gatekeeper | None, HostKeeper | None]:
-    """Return what manages the permits and the hosts. Only a run that holds the Lease in enforce mode has them."""
-    if not isinstance(session, LeaseSession) or not session.parameters.enforce:
-        return None, None
-    gatekeeper = Gatekeeper(poller.observer.cluster, poller.clock, poller.journal, session)
-    hosts = HostKeeper(poller.observer.cluster, poller.clock, poller.journal, session, poller.prober, poller.glance)
-    return gatekeeper, hosts
+class _Phases:
+    """The phases of a poll, in the order in which `supervise` calls them.
 
+    A phase that returns a poll has added to its run state. Its snapshot stays the same.
+    """
 
-def _after_decision(
-    poll: Poll,
-    verdict: Verdict,
-    gatekeeper: Gatekeeper | None,
-    host_keeper: HostKeeper | None,
-    remediator: "Remediator | None",
-) -> tuple[Poll, Verdict]:
-    """Let the keepers and the remediator act, and return the poll and the verdict as they have amended them."""
-    if gatekeeper is not None:
-        verdict = gatekeeper.after_poll(poll, verdict)
-    if host_keeper is not None:
-        poll, verdict = host_keeper.after_decision(poll, verdict)
-    if remediator is not None:
-        poll, verdict = remediator.after_poll(poll, verdict)
-    if gatekeeper is not None and verdict.exit is not None:  # last, because an amended verdict can end the step
-        verdict = gatekeeper.finish(poll, verdict)
-    return poll, verdict
+    def __init__(
+        self, poller: Poller, session: Session, remediator: "Remediator | None", notifier: Notifier | None
+    ) -> None:
+        self._poller = poller
+        self._session = session
+        self._remediator = remediator
+        self._notifier = notifier
+        self._forecaster = Forecaster(poller.journal, session, notifier)
+        self._announcer = Announcer(poller.observer.cluster, poller.clock, poller.journal)
+        # Only a run in a Workflow and in enforce mode manages permits and hosts.
+        self._gatekeeper: Gatekeeper | None = None
+        self._host_keeper: HostKeeper | None = None
+        if isinstance(session, LeaseSession) and session.parameters.enforce:
+            cluster = poller.observer.cluster
+            self._gatekeeper = Gatekeeper(cluster, poller.clock, poller.journal, session)
+            self._host_keeper = HostKeeper(cluster, poller.clock, poller.journal, session, poller.prober, poller.glance)
+
+    def update_state(self, run_state: RunState, snapshot: Snapshot) -> Poll:
+        """Update the run state from the snapshot, the Lease and the run's Workflow."""
+        observer = self._poller.observer
+        poll = advance(self._session.caught_up(run_state), snapshot, observer.parameters)
+        poll = self._forecaster.announce(poll)
+        if poll.run_state.progress != run_state.progress:
+            observer.pace.forgive()  # the rate limit is for changes that are no progress
+        if self._gatekeeper is not None:
+            poll = self._gatekeeper.with_workflow(poll)
+        return poll
+
+    def needs_fresh_preconditions(self, poll: Poll) -> bool:
+        """Return whether hooks are about to start, which they must not do on cached preconditions."""
+        if self._gatekeeper is None or not self._poller.prober:
+            return False
+        return needs_current_preconditions(poll, self._session.step)
+
+    def schedule_hooks_and_waits(self, poll: Poll) -> Poll:
+        """Record which hooks are due, how far the freed hosts have come, and what the run waits for."""
+        if self._gatekeeper is not None:
+            poll = with_rounds(poll, self._session.step)
+        if self._host_keeper is not None:
+            poll = self._host_keeper.before_decision(poll)
+        return with_waits(poll, self._session.step)
+
+    def log_machine_changes(self, poll: Poll) -> None:
+        self._announcer.log_machine_changes(poll)
+
+    def write_permits(self, poll: Poll, verdict: Verdict) -> Verdict:
+        """Grant, renew and revoke permits. No other phase grants one."""
+        if self._gatekeeper is None:
+            return verdict
+        return self._gatekeeper.write_permits(poll, verdict)
+
+    def reboot_or_remediate(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
+        """Reboot the freed hosts that are due, and reboot or delete a stuck machine."""
+        if self._host_keeper is not None:
+            poll, verdict = self._host_keeper.after_decision(poll, verdict)
+        if self._remediator is not None:
+            poll, verdict = self._remediator.after_poll(poll, verdict)
+        return poll, verdict
+
+    def revoke_and_end(self, poll: Poll, verdict: Verdict) -> Result:
+        if self._gatekeeper is not None:
+            verdict = self._gatekeeper.finish(poll, verdict)
+        last_poll = without_rounds(poll, verdict.sentence)
+        self._session.renew_and_store(last_poll)
+        self._announcer.log_verdict(poll, verdict)
+        return end_step(verdict, self._session, last_poll, self._notifier)
+
+    def store_and_log(self, poll: Poll, verdict: Verdict) -> None:
+        """Store the run state in the Lease, where the rounds' pods read which hooks to start."""
+        self._session.renew_and_store(poll)
+        self._announcer.log_verdict(poll, verdict)
+
+    def notify(self, poll: Poll, verdict: Verdict) -> Poll:
+        """Create Events, send notifications, and record which of those were delivered."""
+        self._announcer.create_events(poll, waiting(poll, verdict, self._session.step))
+        if self._notifier is None:
+            return poll
+        return self._forecaster.repeat(self._notifier.after_poll(poll, verdict))
+
+    def wait_and_read(self, poll: Poll, verdict: Verdict) -> Snapshot:
+        """Sleep until the next poll is due or an object changes, and return the next snapshot."""
+        rest(self._poller, self._session, poll, verdict.poll_within)
+        for_renewal = self._gatekeeper.renewal.to_relist() if self._gatekeeper else frozenset()
+        return self._poller.poll(whole=verdict.relist, also=for_renewal)
 
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:

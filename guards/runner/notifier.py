@@ -52,7 +52,7 @@ class Receiver:
         return url.send("POST", partial(request, self.form, message=message))
 
 
-def _forgets(receiver: Receiver) -> bool:
+def _loses_messages(receiver: Receiver) -> bool:
     """Return whether the receiver loses accepted messages when it restarts, as Alertmanager does.
 
     False for a custom receiver that has only a `send` method and no `form` attribute.
@@ -64,9 +64,12 @@ class Notifier:
     """Sends one step's notifications, and records their delivery in the Lease."""
 
     def __init__(self, clock: Clock, journal: Journal, receiver: Receiver, session: LeaseSession) -> None:
-        self._clock, self._journal, self._receiver, self._session = clock, journal, receiver, session
+        self._clock = clock
+        self._journal = journal
+        self._receiver = receiver
+        self._session = session
         self._not_before: datetime | None = None
-        self._why_not: str | None = None
+        self._last_error: str | None = None
         """The last delivery error, kept so that the same one is not logged every minute."""
         self._sent_at: dict[str, datetime] = {}
         """The time at which this pod last sent each message, by message ID."""
@@ -76,14 +79,15 @@ class Notifier:
 
         Return the poll with a run state that records which were delivered.
         """
-        return self.tell(poll, (*first, *news(poll, verdict, self._session.step, self._session.fence.lease_state.acts)))
+        messages = news(poll, verdict, self._session.step, self._session.fence.lease_state.acts)
+        return self.tell(poll, (*first, *messages))
 
     def tell(self, poll: Poll, messages: Iterable[Message]) -> Poll:
         """Send those of the messages that have not been delivered, and return the poll with the deliveries noted."""
         for message in messages:
             if self._not_before is not None and poll.now < self._not_before:
                 break
-            poll = self._tell(poll, message)
+            poll = self._deliver(poll, message)
         return poll
 
     def before_suspension(self, poll: Poll, verdict: Verdict) -> Poll:
@@ -94,9 +98,9 @@ class Notifier:
         """
         until = self._clock.now() + DELIVERY_TIMEOUT
         while True:
-            self._not_before = self._why_not = None
+            self._not_before = self._last_error = None
             poll = self.after_poll(poll, verdict)
-            if self._why_not is None or self._clock.now() >= until:
+            if self._last_error is None or self._clock.now() >= until:
                 return poll
             self._clock.wait(AT_THE_END)
             self._session.renew_and_store(poll)
@@ -107,38 +111,38 @@ class Notifier:
         Otherwise the Workflow's final `report` step sends it.
         """
         if has_ended(self._session.fence.lease_state, self._session.parameters.workflow_uid):
-            self._tell(poll, last_message(poll.parameters, result, poll.now))
+            self._deliver(poll, last_message(poll.parameters, result, poll.now))
 
-    def _tell(self, poll: Poll, message: Message) -> Poll:
+    def _deliver(self, poll: Poll, message: Message) -> Poll:
         delivered = poll.run_state.told
         if delivered.get(message.id):
             self._refresh(poll.now, message)
             return poll
         self._sent_at[message.id] = poll.now
-        poll = self._noted(poll, message, arrived=False)
-        why_not = self._receiver.send(replace(message, repeat=message.id in delivered))
-        if why_not and why_not != self._why_not:
-            self._journal.line(self._clock.now(), f"notification “{message.title}” was not sent: {why_not}")
-        self._why_not = why_not
-        if why_not is None:
-            return self._noted(poll, message, arrived=True)
+        poll = self._record_delivery(poll, message, arrived=False)
+        problem = self._receiver.send(replace(message, repeat=message.id in delivered))
+        if problem and problem != self._last_error:
+            self._journal.line(self._clock.now(), f"notification “{message.title}” was not sent: {problem}")
+        self._last_error = problem
+        if problem is None:
+            return self._record_delivery(poll, message, arrived=True)
         self._not_before = poll.now + AGAIN_AFTER
         return poll
 
     def _refresh(self, now: datetime, message: Message) -> None:
         """Resend a still active alert to Alertmanager once a minute, without recording that in the Lease."""
         last = self._sent_at.get(message.id)
-        if not _forgets(self._receiver) or (last is not None and now - last < AGAIN_AFTER):
+        if not _loses_messages(self._receiver) or (last is not None and now - last < AGAIN_AFTER):
             return
         self._sent_at[message.id] = now
-        why_not = self._receiver.send(message)
-        if why_not:
+        problem = self._receiver.send(message)
+        if problem:
             self._not_before = now + AGAIN_AFTER
-            if why_not != self._why_not:
-                self._journal.line(self._clock.now(), f"alert “{message.title}” was not refreshed: {why_not}")
-        self._why_not = why_not
+            if problem != self._last_error:
+                self._journal.line(self._clock.now(), f"alert “{message.title}” was not refreshed: {problem}")
+        self._last_error = problem
 
-    def _noted(self, poll: Poll, message: Message, *, arrived: bool) -> Poll:
+    def _record_delivery(self, poll: Poll, message: Message, *, arrived: bool) -> Poll:
         run_state = replace(poll.run_state, told={**poll.run_state.told, message.id: arrived})
         if self._session.fence.held:
             self._session.store(replace(self._session.fence.lease_state, progress=lasting_part(run_state)))
@@ -156,18 +160,19 @@ def tell_end(
     If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
     message = last_message(parameters, result, clock.now())
-    ours = lease_state is not None and lease_state.progress_run == parameters.workflow_uid
-    delivered = lease_state.progress.told if lease_state and lease_state.progress and ours else {}
+    is_of_this_run = lease_state is not None and lease_state.progress_run == parameters.workflow_uid
+    delivered = lease_state.progress.told if lease_state and lease_state.progress and is_of_this_run else {}
     arrived = delivered.get(message.id, False)
     # Alertmanager loses an alert if it restarts before group_wait is over, and nothing runs after this to repeat it.
-    keep_sending = _forgets(receiver) and message.urgent
+    keep_sending = _loses_messages(receiver) and message.urgent
     if (arrived and not keep_sending) or (result.exit is Exit.DONE and result.decision is not None):
         return ""
     repeat = message.id in delivered
-    until = clock.now() + DELIVERY_TIMEOUT
+    deadline = clock.now() + DELIVERY_TIMEOUT
     while True:
-        why_not = receiver.send(replace(message, repeat=repeat and not arrived))
-        arrived, repeat = arrived or why_not is None, True
-        if (arrived and not keep_sending) or clock.now() >= until:
-            return "" if arrived else f"notification not sent: {why_not}"
+        problem = receiver.send(replace(message, repeat=repeat and not arrived))
+        arrived = arrived or problem is None
+        repeat = True
+        if (arrived and not keep_sending) or clock.now() >= deadline:
+            return "" if arrived else f"notification not sent: {problem}"
         clock.wait(AT_THE_END)

@@ -45,15 +45,15 @@ class OwnWorkflow:
 
     def require_running(self) -> None:
         """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""
-        why = why_not_running(self._get(), self.session.parameters, str(self.session.step))
-        if why:
-            raise Withheld(why)
+        reason = why_not_running(self._get(), self.session.parameters, str(self.session.step))
+        if reason:
+            raise Withheld(reason)
 
     def require_rolling(self) -> None:
         """Raise Withheld unless this step may also take a further machine."""
-        why = why_not_rolling(self._get(), self.session.parameters, str(self.session.step))
-        if why:
-            raise Withheld(why)
+        reason = why_not_rolling(self._get(), self.session.parameters, str(self.session.step))
+        if reason:
+            raise Withheld(reason)
 
     def _get(self) -> Object:
         parameters = self.session.parameters

@@ -47,11 +47,12 @@ class PermitWriter:
         new = self._next_status(poll, permits, sets, awaiting_grant=awaiting_grant)
         if is_stored(new):
             return
-        before, after = _grants(old.permits), _grants(new.permits)
+        before = _grants(old.permits)
+        after = _grants(new.permits)
         self._require_the_lease(old, new)
         for permit, _ in after - before:
             self._require_safe(poll, new, permit)
-        new = self._revoked_now(new, before - after)
+        new = self._with_revocation_times(new, before - after)
 
         write_gate(self.cluster, new)  # a Conflict if anybody has written it since this poll read it
 
@@ -78,11 +79,12 @@ class PermitWriter:
         return replace(new, records=records(poll), current_sets_expire_at=until)
 
     def _require_the_lease(self, old: Gate, new: Gate) -> None:
-        before, after = _grants(old.permits), _grants(new.permits)
+        before = _grants(old.permits)
+        after = _grants(new.permits)
         only_revokes_its_own = after < before and old.run == new.run  # that must not wait for a slow Lease
         is_only_writer = only_revokes_its_own or self.session.fence.confirm()
         grants = bool(after - before)
-        renews = bool({each.expires_at for each in new.permits} - {each.expires_at for each in old.permits})
+        renews = bool({permit.expires_at for permit in new.permits} - {permit.expires_at for permit in old.permits})
         if (grants or renews) and not is_only_writer:
             raise Withheld("another process of this run has just written the Lease")
 
@@ -91,17 +93,20 @@ class PermitWriter:
             raise Withheld("the Lease does not record yet which machines may hold a last copy")
         if not self._lease_has_installations(poll):
             raise Withheld("the Lease does not record yet which installation the run may reboot")
-        found = violations(poll.snapshot, poll.parameters, new, permit)
-        if found:
-            causes = "; ".join(f"{each.invariant}: {each.text}" for each in found)
+        violated = violations(poll.snapshot, poll.parameters, new, permit)
+        if violated:
+            causes = "; ".join(f"{violation.invariant}: {violation.text}" for violation in violated)
             raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
         if self.clock.now() - poll.now > FRESH:
             raise Withheld("the API server answers too slowly for current lists")
 
-    def _revoked_now(self, gate: Gate, ended: set[Grant]) -> Gate:
+    def _with_revocation_times(self, gate: Gate, ended: set[Grant]) -> Gate:
         """Date these revocations from now. Their grace must not begin at the poll, which may be long ago."""
         now = self.clock.now() + self.clock.server_ahead()
-        permits = (replace(p, revoked_at=now) if (p, p.granted_at) in ended else p for p in gate.permits)
+        permits = []
+        for permit in gate.permits:
+            has_ended = (permit, permit.granted_at) in ended
+            permits.append(replace(permit, revoked_at=now) if has_ended else permit)
         return replace(gate, permits=tuple(permits))
 
     def lease_has_last_copies(self, poll: Poll) -> bool:

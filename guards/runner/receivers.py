@@ -16,9 +16,7 @@ from urllib.parse import urlsplit, urlunsplit
 from guards.core.rollout.messages.notifications import Event, Message
 from guards.parameters import Notify
 from guards.shared import sentences
-from guards.shared.remedies import (
-    as_json,
-)
+from guards.shared.remedies import as_json
 from guards.shared.text import cut, split_login
 
 NTFY_LIMIT = 4_095
@@ -46,9 +44,9 @@ def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
     `url` may contain a username and password. `key` signs the request, unless it is empty.
     """
     plain = ping_request(url)
-    made = FORMS[receiver](plain.url, message)
-    headers = {"Content-Type": "application/json", **_signed(key, made.body, message), **plain.headers}
-    return Request(made.url, made.body, headers)
+    formatted = FORMS[receiver](plain.url, message)
+    headers = {"Content-Type": "application/json", **_signature_headers(key, formatted.body, message), **plain.headers}
+    return Request(formatted.url, formatted.body, headers)
 
 
 def ping_request(url: str) -> Request:
@@ -67,13 +65,19 @@ def _ntfy(url: str, message: Message) -> Request:
         "topic": parts.path.strip("/"),
         "title": _title(message),
         "message": "",
-        "priority": 5 if message.urgent else 2 if message.event is Event.HELD else 3,
+        "priority": _ntfy_priority(message),
     }
     for limit in range(NTFY_LIMIT, 0, -64):
-        body["message"] = _laid_out(message, limit)
+        body["message"] = _format_text(message, limit)
         if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
             break
     return Request(urlunsplit(parts._replace(path="/")), body)
+
+
+def _ntfy_priority(message: Message) -> int:
+    if message.urgent:
+        return 5
+    return 2 if message.event is Event.HELD else 3
 
 
 def _slack(url: str, message: Message) -> Request:
@@ -85,7 +89,7 @@ def _slack(url: str, message: Message) -> Request:
     def escaped(text: str) -> str:
         return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
 
-    text = _laid_out(message, plain=escaped, code=lambda command: f"```{escaped(command)}```")
+    text = _format_text(message, plain=escaped, code=lambda command: f"```{escaped(command)}```")
     return Request(url, {"text": f"*{escaped(_title(message))}*\n{text}"})
 
 
@@ -94,11 +98,11 @@ def _discord(url: str, message: Message) -> Request:
     plain = partial(re.sub, r"([\\*_~`|<>\[\]#])", r"\\\1")
     embed = {
         "title": _title(message)[:256],
-        "description": _laid_out(message, DISCORD_LIMIT, plain, lambda command: f"```sh\n{command}\n```"),
+        "description": _format_text(message, DISCORD_LIMIT, plain, lambda command: f"```sh\n{command}\n```"),
         "color": 0xD73A49 if message.urgent else 0x2DA44E,
     }
     parts = urlsplit(url)
-    query = [each for each in parts.query.split("&") if each and each.partition("=")[0] != "wait"]
+    query = [argument for argument in parts.query.split("&") if argument and argument.partition("=")[0] != "wait"]
     url = urlunsplit(parts._replace(query="&".join([*query, "wait=true"])))  # else a dropped message also gets a 2xx
     return Request(url, {"embeds": [embed], "allowed_mentions": {"parse": []}})
 
@@ -115,16 +119,22 @@ def _alertmanager(url: str, message: Message) -> Request:
     alert = {
         "labels": {
             "alertname": f"CapiRollout{message.event.capitalize()}",
-            "severity": "critical" if message.event is Event.FAILED else "warning" if message.urgent else "info",
+            "severity": _severity(message),
             "namespace": namespace,
             "cluster": cluster,
             "id": message.id,
         },
-        "annotations": {"summary": _title(message), "description": _laid_out(message)},
+        "annotations": {"summary": _title(message), "description": _format_text(message)},
         "startsAt": message.at.isoformat(),
         "endsAt": (message.at + FIRING[message.urgent]).isoformat(),
     }
     return Request(url, [alert])
+
+
+def _severity(message: Message) -> str:
+    if message.event is Event.FAILED:
+        return "critical"
+    return "warning" if message.urgent else "info"
 
 
 FORMS: dict[Notify, Callable[[str, Message], Request]] = {
@@ -140,19 +150,20 @@ def _title(message: Message) -> str:
     return f"{message.title} (again)" if message.repeat else message.title
 
 
-def _laid_out(
+def _format_text(
     message: Message, limit: int = 1 << 20, plain: Callable[[str], str] = str, code: Callable[[str], str] = str
 ) -> str:
     """Return the cause, then a line for each instruction and each command, in at most `limit` bytes.
 
     The cause is shortened first. If that is not enough, the most destructive remedies are left out whole.
     """
-    cause, advice = plain(message.cause or message.text), ""
-    for words, remedy in sentences.introduced(message.advice):
+    cause = plain(message.cause or message.text)
+    advice = ""
+    for introduction, remedy in sentences.introduced(message.advice):
         lines = ""
         for index, (text, commands) in enumerate(sentences.instructions(remedy)):
-            said = text if index else words + text
-            lines += f"\n{plain(said[0].upper() + said[1:])}{':' if commands else '.'}"
+            instruction = text if index else introduction + text
+            lines += f"\n{plain(instruction[0].upper() + instruction[1:])}{':' if commands else '.'}"
             lines += "".join(f"\n{code(command)}" for command in commands)
         if len((advice + lines).encode()) > limit - min(len(cause.encode()), limit // 8):
             break
@@ -160,18 +171,18 @@ def _laid_out(
     return cut(cause, max(3, limit - len(advice.encode()))) + advice
 
 
-def _signed(key: str, body: Any, message: Message) -> dict[str, str]:
+def _signature_headers(key: str, body: Any, message: Message) -> dict[str, str]:
     """Return the signature headers for the exact bytes that are sent. Empty if there is no key.
 
     The format is https://www.standardwebhooks.com, which libraries in many languages can verify.
     """
     if not key:
         return {}
-    at = str(int(message.at.timestamp()))
-    content = f"{message.id}.{at}.{json.dumps(body)}".encode()
+    timestamp = str(int(message.at.timestamp()))
+    content = f"{message.id}.{timestamp}.{json.dumps(body)}".encode()
     digests = (hmac.digest(secret, content, hashlib.sha256) for secret in _secrets(key))
     signatures = " ".join(f"v1,{base64.b64encode(digest).decode()}" for digest in digests)
-    return {"webhook-id": message.id, "webhook-timestamp": at, "webhook-signature": signatures}
+    return {"webhook-id": message.id, "webhook-timestamp": timestamp, "webhook-signature": signatures}
 
 
 def _secrets(key: str) -> list[bytes]:

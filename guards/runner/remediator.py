@@ -55,7 +55,7 @@ class Remediator:
     relist: Callable[[], Snapshot]
     """A function that relists all kinds in a single attempt. Raises KubeError."""
     _answers: Round | None = None
-    _against: tuple[Finding, ...] = ()
+    _objections: tuple[Finding, ...] = ()
     """The findings that forbade an action at the last poll, for the status message of a run that times out."""
 
     @property
@@ -72,47 +72,47 @@ class Remediator:
         The verdict reports the action or the reasons against it, and fails the run if no action is left.
         """
         if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
-            return self._disabled(poll, verdict, why_not)
-        if verdict.exit is Exit.TIMED_OUT and self._against:
-            return poll, verdict.adding(*self._against)
+            return self._report_disabled(poll, verdict, why_not)
+        if verdict.exit is Exit.TIMED_OUT and self._objections:
+            return poll, verdict.adding(*self._objections)
         watched = suspects(poll.snapshot, self.step)
         if verdict.exit is not None or not (watched or open_act(self.session.fence.lease_state)):
-            self._against = ()
+            self._objections = ()
             return poll, verdict
-        answers = self._ask(poll)
+        answers = self._query_machines(poll)
         poll = replace(poll, run_state=note_answers(poll.run_state, answers, watched, poll.now))
-        self._settle(poll, answers)
+        self._update_pending_action(poll, answers)
         advice = advise(poll, self.session.fence.lease_state, self.step, answers)
         findings = advice.findings
         if advice.order is not None:
-            poll, finding = self._try(advice.order, poll)
+            poll, finding = self._attempt(advice.order, poll)
             findings = (finding,)
-        self._against = findings
+        self._objections = findings
         if advice.exhausted:
             return poll, verdict.failing(Exit.REFUSED, replace(findings[0], subject=str(self.step)), *findings[1:])
         return poll, replace(verdict, findings=(*verdict.findings, *findings))
 
-    def _disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
+    def _report_disabled(self, poll: Poll, verdict: Verdict, why: str) -> tuple[Poll, Verdict]:
         """Add a note to the verdict that remediation is disabled because the Talos credential is unusable.
 
         No machine is contacted. The note does not affect the step's exit code.
         """
-        self._answers, self._against = None, ()
+        self._answers = None
+        self._objections = ()
         unasked = Round(poll.now, {}, {})
         poll = replace(poll, run_state=note_answers(poll.run_state, unasked, (), poll.now))
         finding = Finding("credential", f"remediation is disabled: {why}")
         if verdict.exit is not None:
             return poll, verdict.adding(finding)
-        self._settle(poll, unasked)
+        self._update_pending_action(poll, unasked)
         return poll, replace(verdict, findings=(*verdict.findings, finding))
 
-    def _ask(self, poll: Poll) -> Round:
-        known = self._answers
-        if known is None or poll.now - known.begun_at >= ASK_EVERY:
-            known = self._answers = self.talos.ask(targets(poll, self.step))
-        return known
+    def _query_machines(self, poll: Poll) -> Round:
+        if self._answers is None or poll.now - self._answers.begun_at >= ASK_EVERY:
+            self._answers = self.talos.ask(targets(poll, self.step))
+        return self._answers
 
-    def _settle(self, poll: Poll, answers: Round) -> None:
+    def _update_pending_action(self, poll: Poll, answers: Round) -> None:
         """Check whether the pending reboot or delete has taken effect, and store its new state in the Lease.
 
         An earlier pod may have sent the action.
@@ -127,7 +127,7 @@ class Remediator:
 
     # -- acting
 
-    def _try(self, order: Order, poll: Poll) -> tuple[Poll, Finding]:
+    def _attempt(self, order: Order, poll: Poll) -> tuple[Poll, Finding]:
         """Attempt one reboot or delete, and return a finding with its result or with the reason why it was not sent.
 
         If an error occurs before the request is sent, nothing is changed.
@@ -135,18 +135,16 @@ class Remediator:
         try:
             with self._channel(order) as channel:
                 snapshot, answers = self._fresh_evidence(poll)
-                order, snapshot = self._again(order, poll.run_state, snapshot, answers)
+                order, snapshot = self._confirm_order(order, poll.run_state, snapshot, answers)
                 latest = replace(poll, snapshot=snapshot)
-                pool = next(p for p in snapshot.pools_of(order.machine.scope) if p.name == order.machine.pool)
-                self._fence(order, pool)
-                act = self._intend(order, latest, pool)
+                pool = next(pool for pool in snapshot.pools_of(order.machine.scope) if pool.name == order.machine.pool)
+                self._require_authority(order, pool)
+                act = self._record_intent(order, latest, pool)
                 self._last_check(order, act, latest, answers)
                 state = self._send(order, act, channel)
-        except Withheld as why:
-            return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {why}")
         except Forbidden:
             raise  # a revoked permission ends the run
-        except (KubeError, Lost, TalosError) as error:
+        except (Withheld, KubeError, Lost, TalosError) as error:
             return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
         run_state = acted(poll.run_state, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}")
         self.session.store(settled(self.session.lease_state(replace(latest, run_state=run_state)), act, state))
@@ -165,10 +163,10 @@ class Remediator:
         if order.rung.action is not Action.REBOOT:
             yield None
             return
-        known = self._answers.machines.get(order.machine.uid) if self._answers else None
-        if not isinstance(known, Answer):
+        answer = self._answers.machines.get(order.machine.uid) if self._answers else None
+        if not isinstance(answer, Answer):
             raise Withheld("it has just stopped answering")
-        channel = self.talos.connect(known)
+        channel = self.talos.connect(answer)
         try:
             yield channel
         finally:
@@ -184,7 +182,9 @@ class Remediator:
             self._answers = self.talos.ask(targets(poll, self.step))
         return snapshot, self._answers
 
-    def _again(self, order: Order, run_state: RunState, snapshot: Snapshot, answers: Round) -> tuple[Order, Snapshot]:
+    def _confirm_order(
+        self, order: Order, run_state: RunState, snapshot: Snapshot, answers: Round
+    ) -> tuple[Order, Snapshot]:
         """Confirm on fresh evidence that a planned reboot or delete is still the right action.
 
         Raise Withheld if the decision has changed, or if the machine has rebooted meanwhile.
@@ -192,14 +192,14 @@ class Remediator:
         poll = advance(run_state, snapshot, self.parameters)
         poll = replace(poll, run_state=note_answers(poll.run_state, answers, (order.machine,), poll.now))
         advice = advise(poll, self.session.fence.lease_state, self.step, answers)
-        again = advice.order
-        if again is None or (again.machine.uid, again.rung.action) != (order.machine.uid, order.rung.action):
-            raise Withheld(_listed(advice.findings) or "it has just made progress")
-        if again.rung.boot_time != order.rung.boot_time:
+        current = advice.order
+        if current is None or (current.machine.uid, current.rung.action) != (order.machine.uid, order.rung.action):
+            raise Withheld(_join_findings(advice.findings) or "it has just made progress")
+        if current.rung.boot_time != order.rung.boot_time:
             raise Withheld("it has just booted by itself")
-        return again, poll.snapshot
+        return current, poll.snapshot
 
-    def _fence(self, order: Order, pool: Pool) -> None:
+    def _require_authority(self, order: Order, pool: Pool) -> None:
         """Raise Withheld if the planned reboot or delete is no longer allowed.
 
         This run must still hold the Lease, and its Workflow must still be running (`lease-held`, `running-workflow`).
@@ -208,13 +208,13 @@ class Remediator:
         """
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
-        own = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
-        if why_not := why_not_rolling(own, self.parameters, str(self.step)):
+        workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
+        if why_not := why_not_rolling(workflow, self.parameters, str(self.step)):
             raise Withheld(why_not)
         if changed := why_not_now(self.cluster, self.parameters, order.machine, pool):
             raise Withheld(changed)
 
-    def _intend(self, order: Order, poll: Poll, pool: Pool) -> RemediationRecord:
+    def _record_intent(self, order: Order, poll: Poll, pool: Pool) -> RemediationRecord:
         """Record a planned reboot or delete in the Lease, and return the record.
 
         A reboot or delete must never be sent before it is recorded. If the record cannot be stored, raise Withheld, so
@@ -267,7 +267,8 @@ class Remediator:
             if channel is not None:
                 channel.reboot(self.parameters.reboot_mode)
             else:
-                machine, namespace = order.machine, self.parameters.cluster_namespace
+                machine = order.machine
+                namespace = self.parameters.cluster_namespace
                 self.cluster.delete(MACHINE, namespace, machine.name, machine.uid, machine.resource_version)
         except Forbidden:
             self.session.store(settled(self.session.fence.lease_state, act, State.REFUSED))
@@ -290,5 +291,5 @@ def credential_problem(talos: TalosMachines, now: datetime, parameters: Paramete
         return str(error)
 
 
-def _listed(findings: Iterable[Finding]) -> str:
+def _join_findings(findings: Iterable[Finding]) -> str:
     return "; ".join(str(finding) for finding in findings)

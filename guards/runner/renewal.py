@@ -28,7 +28,7 @@ class Renewal:
     clock: Clock
     is_enforced: bool = False
     """Whether the last successful probe proved that the admission policy has a clock. If not, no expiry is written."""
-    _earliest: datetime | None = None
+    _earliest_expiry: datetime | None = None
     _relisted: bool = False
 
     @property
@@ -37,15 +37,18 @@ class Renewal:
 
     def track(self, poll: Poll, permits: Iterable[Permit]) -> None:
         """Note the permits that the RolloutPermit now has."""
-        usable = (p for p in permits if p.revoked_at is None and usable_by(p, poll.snapshot))
-        expiries = (p.expires_at for p in usable if p.expires_at and not p.has_expired(poll.snapshot.server_time))
-        self._earliest = min(expiries, default=None)
+        expiries = []
+        for permit in permits:
+            is_usable = permit.revoked_at is None and usable_by(permit, poll.snapshot)
+            if is_usable and permit.expires_at and not permit.has_expired(poll.snapshot.server_time):
+                expiries.append(permit.expires_at)
+        self._earliest_expiry = min(expiries, default=None)
 
     def poll_within(self) -> timedelta:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
-        if self._earliest is None:
+        if self._earliest_expiry is None:
             return timedelta.max
-        return max(self._earliest - self._now - DUE, timedelta(0)) + AGAIN
+        return max(self._earliest_expiry - self._now - DUE, timedelta(0)) + AGAIN
 
     def to_relist(self) -> frozenset[Kind]:
         """Return the kinds that the next poll must list again for a renewal. Other polls trust their watches."""
@@ -54,7 +57,7 @@ class Renewal:
 
     @property
     def _is_due(self) -> bool:
-        return self._earliest is not None and self._earliest - self._now <= DUE
+        return self._earliest_expiry is not None and self._earliest_expiry - self._now <= DUE
 
     def permits(self, poll: Poll, *, confirmed: bool) -> tuple[Permit, ...]:
         """Return the RolloutPermit's permits with their expiries up to date: the same tuple if none changes.
@@ -66,7 +69,8 @@ class Renewal:
             return before
         fresh = poll.snapshot.whole or self._relisted
         after = renewed(poll, self._now, extend=confirmed and fresh and self._is_due)
-        return before if [p.expires_at for p in after] == [p.expires_at for p in before] else after
+        is_unchanged = [permit.expires_at for permit in after] == [permit.expires_at for permit in before]
+        return before if is_unchanged else after
 
     def is_tied(self, poll: Poll, sets: Mapping[str, str]) -> bool:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""

@@ -27,7 +27,8 @@ from guards.parameters import RoundParameters
 from guards.shared.naming import lease_name
 from guards.shared.stages import FIELDS, MACHINE, NO_ROUND, NUMBER, POOL, ROUND, SEPARATOR, STAGES, Stage, display_name
 
-SHORTEST, LONGEST = timedelta(seconds=1), timedelta(seconds=5)
+SHORTEST = timedelta(seconds=1)
+LONGEST = timedelta(seconds=5)
 """The minimum and maximum interval at which a round's pod polls the Lease.
 
 Within these limits, the interval is a tenth of the time that the pod has been waiting.
@@ -40,7 +41,7 @@ A round's pod then checks whether that step is still running.
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class Observation:
     """The result of one poll by this pod.
 
     It shows how far each machine's replacement has come, and whether the `control-plane` or `workers` step has ended.
@@ -56,63 +57,76 @@ def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parame
     polls = _polls(cluster, clock, journal, parameters)
     try:
         if parameters.stage:
-            result = _stage(polls, clock, journal, parameters)
+            result = _follow_round(polls, clock, journal, parameters)
         else:
-            result = _next(polls, shown(_nodes(cluster, parameters)), journal, parameters)
+            result = _wait_for_next_round(polls, shown(_read_nodes(cluster, parameters)), journal, parameters)
     except KubeError as error:
         result = Result(error.exit, str(error))
     return journal.end(clock.now(), result)
 
 
-def _next(polls: Iterator[Seen], last: int, journal: Journal, parameters: RoundParameters) -> Result:
+def _wait_for_next_round(
+    polls: Iterator[Observation], last: int, journal: Journal, parameters: RoundParameters
+) -> Result:
     """Wait until a round after the number `last` begins, then write its details as Argo output parameters."""
-    for seen in polls:
-        later = (each for each in seen.rounds if each.number > last)
-        if found := next((each for each in later if not _is_dropped(each, seen)), None):
-            values = {MACHINE: display_name(found.machine), NUMBER: str(found.number), POOL: found.pool}
-            values |= {STAGES: " ".join(found.stages)} | _calls(found)
-            packed = SEPARATOR.join(values.get(name, "") for name in FIELDS)
-            longer = f"{parameters.sequence} {parameters.round + 1}"  # lengthens the loop of an earlier template
-            journal.outputs({ROUND: packed if parameters.chained else longer})
-            if not parameters.stage:
-                journal.outputs(values)
-            return Result(Exit.DONE, f"{found.machine} is next")
-        if seen.step_phase:
+    for observation in polls:
+        for round_ in observation.rounds:
+            if round_.number > last and not _is_dropped(round_, observation):
+                _write_outputs(round_, journal, parameters)
+                return Result(Exit.DONE, f"{round_.machine} is next")
+        if observation.step_phase:
             break
     if parameters.chained:
         journal.outputs({ROUND: NO_ROUND})
-    if seen.step_phase == "Succeeded":
+    if observation.step_phase == "Succeeded":
         return Result(Exit.DONE, "no further machine")
     return Result(Exit.REFUSED, f"the step {parameters.scope} has failed")
 
 
-def _is_dropped(announced: Round, seen: Seen) -> bool:
+def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters) -> None:
+    values = {
+        MACHINE: display_name(round_.machine),
+        NUMBER: str(round_.number),
+        POOL: round_.pool,
+        STAGES: " ".join(round_.stages),
+        **_calls(round_),
+    }
+    if parameters.chained:
+        journal.outputs({ROUND: SEPARATOR.join(values.get(name, "") for name in FIELDS)})
+    else:  # the template of an earlier release has a loop, which this lengthens
+        journal.outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
+    if not parameters.stage:
+        journal.outputs(values)
+
+
+def _is_dropped(announced: Round, observation: Observation) -> bool:
     """Return whether the round ended while it was being prepared. Its hooks would prepare a machine that stays."""
-    return bool(announced.abandoned or seen.step_phase) and announced.stage.rank <= Stage.PREPARE.rank
+    return bool(announced.abandoned or observation.step_phase) and announced.stage.rank <= Stage.PREPARE.rank
 
 
-def _stage(polls: Iterator[Seen], clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
-    why = f"the step {parameters.scope} has ended"
-    for seen in polls:
-        current = next((each for each in seen.rounds if each.number == parameters.round), None)
+def _follow_round(polls: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
+    """Wait until the round has left this pod's stage. Fail if it is abandoned, or if the supervising step ends."""
+    reason = f"the step {parameters.scope} has ended"
+    for observation in polls:
+        current = next((round_ for round_ in observation.rounds if round_.number == parameters.round), None)
         if current and current.abandoned:
-            why = current.abandoned
+            reason = current.abandoned
             break
         if current and current.finished and parameters.chained:
             journal.say(clock.now(), f"{current.machine}: complete; waiting for the next machine")
-            following = _next(chain([seen], polls), current.number, journal, parameters)
+            following = _wait_for_next_round(chain([observation], polls), current.number, journal, parameters)
             return Result(Exit.DONE, f"{current.machine}: complete; {following.sentence}")
         if current and _has_left_stage(current, parameters):
             journal.outputs(_calls(current))
             return Result(Exit.DONE, f"{current.machine}: {parameters.stage} has ended")
-        if seen.rounds and not current:
-            why = "the step has started again"
+        if observation.rounds and not current:
+            reason = "the step has started again"
             break
-        if seen.step_phase:
+        if observation.step_phase:
             break
         if current:
             journal.say(clock.now(), f"{current.machine}: {current.stage}")
-    return Result(Exit.REFUSED, f"not complete: {why}")
+    return Result(Exit.REFUSED, f"not complete: {reason}")
 
 
 def _has_left_stage(current: Round, parameters: RoundParameters) -> bool:
@@ -125,34 +139,39 @@ def _calls(current: Round) -> dict[str, str]:
     return {phase.template: call for phase, call in current.calls.items()}
 
 
-def _polls(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Iterator[Seen]:
+def _polls(
+    cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters
+) -> Iterator[Observation]:
     """Poll the Lease forever, and yield the rounds that it records.
 
     The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended. That
     includes the first poll, or each pod that follows the step's end would wait for SILENCE again.
     """
-    began = renewed = clock.now()
-    renewal = ""
+    began_at = renewed_at = clock.now()
+    last_renew_time = ""
     is_first = True
     while True:
         try:
-            lease = _lease(cluster, parameters)
-            run_state, now = _run_state(lease, parameters), clock.now()
-            if (current := text(lease, "spec", "renewTime")) != renewal:
-                renewal, renewed = current, now
-            ending = is_first or run_state is None or run_state.rounds_ended
-            phase = _step_phase(cluster, parameters) if ending or now - renewed >= SILENCE else ""
+            lease = _read_lease(cluster, parameters)
+            run_state = _run_state(lease, parameters)
+            now = clock.now()
+            renew_time = text(lease, "spec", "renewTime")
+            if renew_time != last_renew_time:
+                last_renew_time = renew_time
+                renewed_at = now
+            may_have_ended = is_first or run_state is None or run_state.rounds_ended
+            phase = _step_phase(cluster, parameters) if may_have_ended or now - renewed_at >= SILENCE else ""
             if phase:  # the step may have written its last rounds since the Lease was read
-                run_state = _run_state(_lease(cluster, parameters), parameters)
+                run_state = _run_state(_read_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:
             journal.say(clock.now(), f"poll failed: {error}; retrying")
         else:
             is_first = False
-            yield Seen(run_state.rounds if run_state else (), phase)
-        clock.wait(min(max((clock.now() - began) / 10, SHORTEST), LONGEST).total_seconds())
+            yield Observation(run_state.rounds if run_state else (), phase)
+        clock.wait(min(max((clock.now() - began_at) / 10, SHORTEST), LONGEST).total_seconds())
 
 
-def _lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
+def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
     with suppress(NotFound):
         return cluster.get(LEASE, parameters.cluster_namespace, lease_name(parameters.cluster_name))
     return {}
@@ -166,7 +185,7 @@ def _run_state(lease: Object, parameters: RoundParameters) -> RunState | None:
 
 
 def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
-    nodes = _nodes(cluster, parameters)
+    nodes = _read_nodes(cluster, parameters)
     supervisor = supervisor_of(nodes, parameters.sequence, parameters.scope)
     if not supervisor:
         return ""
@@ -177,5 +196,5 @@ def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
     return "Failed" if has_failed_for_good(step) else ""
 
 
-def _nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
+def _read_nodes(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
     return nodes_by_id(cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name))

@@ -28,7 +28,9 @@ class SecretUrl:
     def send(self, method: str, build: Callable[[str, str], Request]) -> str | None:
         """Send what `build` makes of the URL and the key. Return None after a 2xx, and otherwise the problem."""
         try:
-            url, key, proxy = self._read("url"), self._read("key"), self._read("proxy")
+            url = self._read("url")
+            key = self._read("key")
+            proxy = self._read("proxy")
             if not url:
                 return f"Secret {self.secret} has no key url"
             if proxy and not is_supported(proxy):
@@ -41,14 +43,12 @@ class SecretUrl:
         endpoint = Endpoint(request.url, proxy=proxy or None)
         transport = Transport(endpoint, Limits(connect=self.seconds, read=self.seconds, body=1 << 20))
         try:
-            status = transport.send(
-                method, request.url, request.headers, request.body or None, seconds=self.seconds
-            ).status
+            response = transport.send(method, request.url, request.headers, request.body or None, seconds=self.seconds)
         except KubeError as error:
             return f"{self.service} cannot be reached{' through its proxy' if proxy else ''} ({kind_of(error)})"
         finally:
             transport.close()
-        return None if 200 <= status < 300 else f"{self.service} answered {status}"
+        return None if 200 <= response.status < 300 else f"{self.service} answered {response.status}"
 
     def _read(self, name: str) -> str:
         path = self.folder / name

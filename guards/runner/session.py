@@ -51,15 +51,18 @@ class LeaseSession:
         self, cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: Parameters, step: Scope
     ) -> None:
         self.fence = LeaseLock(cluster, clock, parameters)
-        self._cluster, self._clock, self._journal = cluster, clock, journal
-        self.parameters, self.step = parameters, step
+        self._cluster = cluster
+        self._clock = clock
+        self._journal = journal
+        self.parameters = parameters
+        self.step = step
         self.workflow = WorkflowState()
         self._written_at: datetime | None = None
         self._stored: RunState | None = None
         self._absent: Mapping[str, Streak] = {}
-        self._looked_at: datetime | None = None
+        self._counted_at: datetime | None = None
         self._last_line = ""
-        self._unseen: frozenset[str] = frozenset()
+        self._inherited_last_copies: frozenset[str] = frozenset()
         """The last copies that the Lease listed when it was acquired, until `caught_up` adds them to the run state."""
 
     @property
@@ -85,30 +88,30 @@ class LeaseSession:
 
         API errors propagate, because a step that continued without the Lease would overwrite the state stored in it.
         """
-        self._acquired_unless(self.fence.acquire(first_pod=False))
+        self._after_acquire(self.fence.acquire(first_pod=False))
 
     def begin(self, first: Snapshot) -> RunState:
         """Return the RunState to start from: the one that an earlier pod of this run stored, or a new one."""
-        return replace(self._stored_or_new(first), workflow=self.workflow)
+        return replace(self._initial_state(first), workflow=self.workflow)
 
     def caught_up(self, run_state: RunState) -> RunState:
         """Return the run state for the next poll. Another run may have recorded last copies after this one began."""
-        found, self._unseen = self._unseen, frozenset()
-        return replace(run_state, last_copies=run_state.last_copies | found) if found else run_state
+        inherited = self._inherited_last_copies
+        self._inherited_last_copies = frozenset()
+        return replace(run_state, last_copies=run_state.last_copies | inherited) if inherited else run_state
 
-    def _stored_or_new(self, first: Snapshot) -> RunState:
+    def _initial_state(self, first: Snapshot) -> RunState:
         self._acquire()
         lease_state = self.fence.lease_state
         under_way = is_under_way(lease_state, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
         if not self.fence.held or lease_state.progress is None or not under_way:
-            return with_history(
-                RunState(started_at=first.taken_at), lease_state if self.fence.held else self.fence.found
-            )
+            history = lease_state if self.fence.held else self.fence.found
+            return with_history(RunState(started_at=first.taken_at), history)
         if self.fence.renewed_at is None:
             return RunState(started_at=first.taken_at, forgetful=True)
         run_state = resumed(lease_state.progress, self.fence.renewed_at, first.taken_at)
         if run_state.forgetful:
-            self._say(
+            self._log_once(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
             )
         if lease_state.progress_step == str(self.step) or not run_state.progress:
@@ -116,8 +119,7 @@ class LeaseSession:
         return acted(run_state, self.step, first.taken_at, f"waiting for {self.step} began")
 
     def renew_and_store(self, poll: Poll) -> None:
-        """Renew the Lease if RENEW_EVERY has passed since the last renewal, and store the run state in it if that has
-        changed.
+        """Renew the Lease if RENEW_EVERY has passed, and store the run state in it if that has changed.
 
         Most calls write nothing, so this is cheap to call often.
         """
@@ -136,7 +138,7 @@ class LeaseSession:
         Return a note for the status message if that failed, otherwise an empty string.
         """
         self._acquire()
-        return self._store_last(replace(self.lease_state(poll), outcome=self._outcome(poll, result)))
+        return self._store_with_retries(replace(self.lease_state(poll), outcome=self._outcome(poll, result)))
 
     def suspend(self, poll: Poll, wait: Wait) -> None:
         """Store the state that the next pod needs after the run is suspended.
@@ -144,9 +146,9 @@ class LeaseSession:
         A suspended run keeps both the Lease and its Argo mutex.
         """
         run_state = suspended(poll.run_state, wait, poll.snapshot.server_time)
-        self._store_last(replace(self.lease_state(poll), progress=run_state))
+        self._store_with_retries(replace(self.lease_state(poll), progress=run_state))
 
-    def _store_last(self, last: LeaseState) -> str:
+    def _store_with_retries(self, last: LeaseState) -> str:
         until = self._clock.now() + OUTCOME_TIMEOUT
         while self.fence.held:
             if self.store(replace(last, acts=self.fence.lease_state.acts)):
@@ -162,18 +164,18 @@ class LeaseSession:
         try:
             self.fence.write(lease_state)
         except (KubeError, Lost) as error:
-            self._say(f"{error}; remediation is suspended until it is acquired")
+            self._log_once(f"{error}; remediation is suspended until it is acquired")
             return False
         self._stored = lease_state.progress
         if not fits(lease_state):
-            self._say(
+            self._log_once(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
             )
         return True
 
     def lease_state(self, poll: Poll) -> LeaseState:
         """Return the state to store in the Lease, updated with the run state from this poll."""
-        gone = [uid for uid, one in self._absent.items() if one.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
+        gone = [uid for uid, absence in self._absent.items() if absence.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
         return replace(
             pruned(self.fence.lease_state, poll.snapshot, gone),
             progress_run=self.parameters.workflow_uid,
@@ -181,15 +183,15 @@ class LeaseSession:
             progress=lasting_part(poll.run_state),
             outcome=self._outcome(poll, None),
             paces=learnt(self.fence.lease_state.paces, poll),
-            last_copies=poll.run_state.last_copies | self._unseen,
+            last_copies=poll.run_state.last_copies | self._inherited_last_copies,
         )
 
     def _count_absent(self, snapshot: Snapshot) -> None:
-        if snapshot.taken_at == self._looked_at:
+        if snapshot.taken_at == self._counted_at:
             return
-        self._looked_at = snapshot.taken_at
-        there = {machine.uid for machine in snapshot.machines}
-        absent = {act.uid for act in self.fence.lease_state.acts} - there
+        self._counted_at = snapshot.taken_at
+        present = {machine.uid for machine in snapshot.machines}
+        absent = {act.uid for act in self.fence.lease_state.acts} - present
         self._absent = {uid: longer(self._absent.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
@@ -197,43 +199,46 @@ class LeaseSession:
 
         Its exit code is None until a step fails or the last step finishes.
         """
-        is_last = poll.scopes_with_pools[-1:] == (self.step,)
         causes = result.findings if result and result.exit is Exit.REFUSED else ()
-        last = LastRun(
+        ended_by_hook = bool(causes) and causes[0].rule == "hook"
+        pool_uids = [pool.uid for pool in poll.pools]
+        outcome = LastRun(
             run=self.parameters.workflow_uid,
             workflow=self.parameters.workflow_name,
-            generations=supervised(poll, ended_by_hook=bool(causes) and causes[0].rule == "hook"),
+            generations=supervised(poll, ended_by_hook=ended_by_hook),
             exit=None,
             sentence="it did not say how it ended",
             at=self._clock.now(),
-            earlier=unseen(
-                self.fence.lease_state.outcome, self.parameters.workflow_uid, [pool.uid for pool in poll.pools]
-            ),
+            earlier=unseen(self.fence.lease_state.outcome, self.parameters.workflow_uid, pool_uids),
         )
-        return ended_as(last, result) if result and (result.exit is not Exit.DONE or is_last) else last
+        is_last_step = poll.scopes_with_pools[-1:] == (self.step,)
+        if result and (result.exit is not Exit.DONE or is_last_step):
+            return ended_as(outcome, result)
+        return outcome
 
     def _acquire(self) -> None:
         if self.fence.held or self.fence.lost:
             return
         try:
-            reason = self.fence.acquire(first_pod=self._first_pod())
+            reason = self.fence.acquire(first_pod=self._is_first_pod())
         except KubeError as error:
             reason = str(error)
-        self._acquired_unless(reason)
+        self._after_acquire(reason)
 
-    def _acquired_unless(self, reason: str | None) -> None:
-        if reason:
-            self._say(f"{reason}; remediation is suspended until it is acquired")
+    def _after_acquire(self, problem: str | None) -> None:
+        if problem:
+            self._log_once(f"{problem}; remediation is suspended until it is acquired")
         else:
-            self._unseen = self.fence.lease_state.last_copies
+            self._inherited_last_copies = self.fence.lease_state.last_copies
 
-    def _first_pod(self) -> bool:
-        name, namespace = self.parameters.workflow_name, self.parameters.workflow_namespace
+    def _is_first_pod(self) -> bool:
+        name = self.parameters.workflow_name
+        namespace = self.parameters.workflow_namespace
         workflow = self._cluster.get(WORKFLOW, namespace, name)
         self.argo_deadline = deadline_of(workflow)
         return attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
 
-    def _say(self, reason: str) -> None:
+    def _log_once(self, reason: str) -> None:
         if reason != self._last_line:
             self._last_line = reason
             self._journal.line(self._clock.now(), f"the Lease: {reason}")

@@ -64,7 +64,8 @@ def run_name(parameters: SubmitParameters) -> str:
 
 
 def _follow(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
-    namespace, name = parameters.workflow_namespace, run_name(parameters)
+    namespace = parameters.workflow_namespace
+    name = run_name(parameters)
     try:
         run = cluster.get(WORKFLOW, namespace, name)
         journal.line(clock.now(), f"following run {name}, which an earlier attempt started")
@@ -101,8 +102,8 @@ def _create(cluster: ManagementCluster, parameters: SubmitParameters, name: str)
 
 
 def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
-    own = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    if mutex.held_around(own, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
+    workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+    if mutex.held_around(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
         cause = (
             f"Workflow {parameters.workflow_name} holds the mutex of {parameters.cluster_namespace}/"
             f"{parameters.cluster_name}, so the run would wait for it for ever"
@@ -112,14 +113,14 @@ def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters
 
 
 def _template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
-    what = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
+    description = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
     apply = (safe("export and apply the overlay", "capi-rollout export"),)
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
     except NotFound as error:
-        raise _Refused(Exit.CONTRACT, Finding("", f"there is no {what}", remedies=apply)) from error
+        raise _Refused(Exit.CONTRACT, Finding("", f"there is no {description}", remedies=apply)) from error
     if unknown := undeclared(template, parameters.arguments):
-        cause = f"the {what} has no parameter {', '.join(unknown)}: it was exported by a different release"
+        cause = f"the {description} has no parameter {', '.join(unknown)}: it was exported by a different release"
         raise _Refused(Exit.CONTRACT, Finding("", cause, remedies=apply))
     return template
 
@@ -135,7 +136,7 @@ def findings_json(result: Result) -> str:
     quotes, Argo expands `{{`, and Kubernetes expands `$(`, so those characters are written as escapes.
     """
     rows = []
-    for each in storable(result.findings, FINDINGS_LIMIT):
-        remedies = [as_json(remedy) for remedy in by_loss(each.remedies)]
-        rows.append({"rule": each.rule, "subject": each.subject, "text": each.text, "remedies": remedies})
-    return re.sub(r"['$`]|\{(?=\{)", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(rows))
+    for finding in storable(result.findings, FINDINGS_LIMIT):
+        remedies = [as_json(remedy) for remedy in by_loss(finding.remedies)]
+        rows.append({"rule": finding.rule, "subject": finding.subject, "text": finding.text, "remedies": remedies})
+    return re.sub(r"['$`]|\{(?=\{)", lambda match: f"\\u{ord(match[0]):04x}", json.dumps(rows))

@@ -46,10 +46,11 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
 _LABELS = {Exit.FORBIDDEN: "not permitted", Exit.CONTRACT: "incompatible", Exit.REFUSED: Decision.REFUSED.value}
 
 
-def _of_error(error: KubeError | Unreadable) -> Result:
-    cause = (
-        Finding("", error.cause, remedies=error.remedies) if isinstance(error, KubeError) else Finding("", str(error))
-    )
+def _error_result(error: KubeError | Unreadable) -> Result:
+    if isinstance(error, KubeError):
+        cause = Finding("", error.cause, remedies=error.remedies)
+    else:
+        cause = Finding("", str(error))
     label = _LABELS.get(error.exit, "")
     if cause.remedies:
         return Result.failed(error.exit, cause, label=label)
@@ -73,6 +74,6 @@ def run_step(verb: str, environment: Environment, parameters: Parameters) -> Res
             try_revoke(environment.cluster, environment.clock, parameters)
         if not isinstance(error, KubeError | Unreadable):
             raise
-        result = replace(_of_error(error), decision=Decision.REFUSED if verb == "preflight" else None)
+        result = replace(_error_result(error), decision=Decision.REFUSED if verb == "preflight" else None)
     environment.journal.end(result.seen_at or environment.clock.now(), result)
     return replace(result, sentence=result.text)

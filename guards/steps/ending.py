@@ -15,6 +15,7 @@ from guards.kube.errors import KubeError
 from guards.kube.fields import text
 from guards.kube.lease.lock import LeaseLock, Unreadable
 from guards.kube.permits import read_gate
+from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.runner.last_departures import record_last_departures
 from guards.runner.notifier import tell_end
@@ -33,24 +34,31 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
 
     A pool's hooks are left out if this run started no machine replacement in that pool, and all if they have run.
     """
-    cluster, clock = environment.cluster, environment.clock
+    cluster = environment.cluster
+    clock = environment.clock
     result = result_of_run(cluster, clock, parameters)
-    failed = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
+    problem = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     nodes = nodes_by_id(workflow)
-    have_run = any(each.phase is Phase.AFTER_ROLLOUT for each in hook_runs(nodes, parameters.workflow_name))
+    have_run = any(run.phase is Phase.AFTER_ROLLOUT for run in hook_runs(nodes, parameters.workflow_name))
     pools = pools_shown(nodes)
     names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not have_run else ()
-    is_stopped = result.is_stop or text(workflow, "spec", "shutdown")
-    outcome = "stopped" if is_stopped else "failed" if result.exit else "succeeded"
     values = {
         "cluster": parameters.cluster_name,
         "namespace": parameters.cluster_namespace,
         "run": parameters.workflow_name,
-        "outcome": "superseded" if result.decision is Decision.SUPERSEDED else outcome,
+        "outcome": _outcome_for_hooks(result, workflow),
     }
     environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values), step_values(parameters.storage, {}))})
-    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}").noting(failed)
+    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}").noting(problem)
+
+
+def _outcome_for_hooks(result: Result, workflow: Object) -> str:
+    if result.decision is Decision.SUPERSEDED:
+        return "superseded"
+    if result.is_stop or text(workflow, "spec", "shutdown"):
+        return "stopped"
+    return "failed" if result.exit else "succeeded"
 
 
 def run_report(environment: Environment, parameters: Parameters) -> Result:
@@ -59,49 +67,59 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     The result is recorded as an Event on the Cluster and sent as a notification. The Lease is released so that the next
     run need not wait.
     """
-    result = result_of_run(environment.cluster, environment.clock, parameters)
-    if result.is_stop and result.exit is not Exit.REFUSED and parameters.enforce:  # no step had time to say it
-        result = _with_what_is_undone(environment, parameters, result)
-    failed = [revoke_all(environment.cluster, environment.clock, parameters, result)] if parameters.enforce else []
-    if result.is_stop and parameters.enforce and parameters.reboot_freed:
-        failed.append(record_last_departures(environment.cluster, environment.clock, parameters))
+    cluster = environment.cluster
+    clock = environment.clock
+    result = result_of_run(cluster, clock, parameters)
+    problems = []
+    if parameters.enforce:
+        if result.is_stop and result.exit is not Exit.REFUSED:  # no step had time to say it
+            result = _with_what_is_undone(environment, parameters, result)
+        problems.append(revoke_all(cluster, clock, parameters, result))
+        if result.is_stop and parameters.reboot_freed:
+            problems.append(record_last_departures(cluster, clock, parameters))
     if result.exit is not Exit.USAGE:
-        _recall(environment, parameters)
-        announce_end(environment.cluster, environment.clock, parameters, result)
-    failed.append(release(environment.cluster, environment.clock, parameters, result))
-    lease_state = _kept(environment, parameters)
+        _copy_earlier_logs(environment, parameters)
+        announce_end(cluster, clock, parameters, result)
+    problems.append(release(cluster, clock, parameters, result))
+
+    lease_state = _read_lease_state(environment, parameters)
     environment.journal.count(figures(lease_state or LeaseState(), parameters.workflow_uid))
     if result.exit is not Exit.USAGE and lease_state is not None:
-        failed.append(record_ending(environment.cluster, environment.clock, parameters, result, lease_state.outcome))
+        problems.append(record_ending(cluster, clock, parameters, result, lease_state.outcome))
     if environment.receiver is not None:
-        not_sent = tell_end(environment.clock, environment.receiver, parameters, result, lease_state)
-        failed.append(not_sent)
+        delivery_problem = tell_end(clock, environment.receiver, parameters, result, lease_state)
+        problems.append(delivery_problem)
         # Without a next command, as after a lost pod or a crash, the backstop's notification is still news.
-        has_command = any(remedy.commands for finding in result.findings for remedy in finding.remedies)
-        if result.exit not in (Exit.DONE, Exit.USAGE) and has_command and not not_sent:
-            record_announcement(environment.cluster, environment.clock, parameters)
-    return result.noting(*failed)
+        if result.exit not in (Exit.DONE, Exit.USAGE) and _offers_a_command(result) and not delivery_problem:
+            record_announcement(cluster, clock, parameters)
+    return result.noting(*problems)
+
+
+def _offers_a_command(result: Result) -> bool:
+    return any(remedy.commands for finding in result.findings for remedy in finding.remedies)
 
 
 def _with_what_is_undone(environment: Environment, parameters: Parameters, stop: Result) -> Result:
-    cluster, namespace = parameters.cluster_name, parameters.cluster_namespace
-    elsewhere = "" if parameters.workflow_namespace == "argo" else f"-n {parameters.workflow_namespace}"
+    """Add to the result of a stopped run what it has left unfinished, and the commands that finish it."""
+    cluster = parameters.cluster_name
+    namespace = parameters.cluster_namespace
+    namespace_flag = "" if parameters.workflow_namespace == "argo" else f"-n {parameters.workflow_namespace}"
     try:
         replacements = read_gate(environment.cluster, namespace, cluster).records.replacements
     except KubeError as error:
-        explain = inspection("see what is undone", cli_hint("explain", cluster, namespace, elsewhere))
+        explain = inspection("see what is undone", cli_hint("explain", cluster, namespace, namespace_flag))
         return with_undone(stop, [f"its open replacements could not be read: {error}"], [explain])
-    progress = (_kept(environment, parameters) or LeaseState()).progress
+    progress = (_read_lease_state(environment, parameters) or LeaseState()).progress
     undone = undone_steps(parameters, replacements, list(progress.freed_hosts.values()) if progress else [])
     undone += [f"{record.name} had a permit, and may have left" for record in replacements if not record.departed_at]
     undone += unused_preparations(progress.preparations if progress else {})
-    remedies = [new_run(cli_hint("submit", cluster, namespace, repeated(parameters), elsewhere), text=CONTINUE)]
+    remedies = [new_run(cli_hint("submit", cluster, namespace, repeated(parameters), namespace_flag), text=CONTINUE)]
     if replacements:
-        remedies.insert(0, safe(FINISH, cli_hint("stop", cluster, namespace, "--after-machine", elsewhere)))
+        remedies.insert(0, safe(FINISH, cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag)))
     return with_undone(stop, undone, remedies)
 
 
-def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None:
+def _read_lease_state(environment: Environment, parameters: Parameters) -> LeaseState | None:
     """Return the state stored in the Lease, or None if it cannot be read."""
     try:
         return LeaseLock(environment.cluster, environment.clock, parameters).peek()[0]
@@ -109,7 +127,7 @@ def _kept(environment: Environment, parameters: Parameters) -> LeaseState | None
         return None
 
 
-def _recall(environment: Environment, parameters: Parameters) -> None:
+def _copy_earlier_logs(environment: Environment, parameters: Parameters) -> None:
     """Copy the earlier steps' logs, as stored in the Workflow, into this step's log.
 
     A failure to read them does not affect the run's result.

@@ -39,70 +39,79 @@ After the RolloutPermit CRD is installed, the API server can take 30 s before th
 
 
 def run_preflight(environment: Environment, parameters: Parameters) -> Result:
+    """Decide whether the run may begin. Poll again for as long as the answer may still change by itself."""
     mode = "enforce mode" if parameters.enforce else "watch mode"
     introduce(environment, parameters, f"{mode}, preflight check")
     environment.journal.count({ENFORCED: int(parameters.enforce)})
     poller = new_poller(environment, parameters)
     snapshot = first_poll(environment, parameters, poller)
-    leased = has_lease(environment, parameters, poller, ["get"])
-    state = workflow_state(environment, parameters, poller)
-    poll = advance(RunState(started_at=snapshot.taken_at, workflow=state), snapshot, parameters)
-    needs_admission = leased and bool(parameters.workflow_uid)
+    uses_lease = has_lease(environment, parameters, poller, ["get"])
+    workflow = workflow_state(environment, parameters, poller)
+    poll = advance(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
+    needs_admission = uses_lease and bool(parameters.workflow_uid)
     while True:
-        lease_state, holder = peek_lease(environment, parameters, poller) if leased else (LeaseState(), None)
+        lease_state, holder = peek_lease(environment, parameters, poller) if uses_lease else (LeaseState(), None)
         if needs_admission and not holder:  # a holder keeps this run from starting, and its own request must stay
             needs_admission = False
-            if unasked := poller.reachable(partial(admit, environment.cluster, poll, lease_state.outcome)):
-                return unasked
-        newer = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
-        result = preflight(poll, lease_state, newer, holder)
-        awaited = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
-        if result.decision is Decision.CONVERGED:
-            awaited = next((Finding("", each.reason) for each in heartbeats_to_succeed(poll)), None)
+            if declined := poller.reachable(partial(admit, environment.cluster, poll, lease_state.outcome)):
+                return declined
+        newer_run = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
+        result = preflight(poll, lease_state, newer_run, holder)
+        awaited = _reason_to_poll_again(poll, lease_state, result)
         if not awaited:
-            if result.decision is not Decision.ROLL:  # otherwise the next step logs them
-                for finding in (*unknown_pools(poll), *unused_waivers(poll)):
-                    environment.journal.say(poll.now, str(finding))
-            call = trial_call(poll.snapshot, parameters, drill=False) if parameters.enforce else ""
-            environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
-            if result.decision is not Decision.ROLL:  # no later step could give the date
-                result = result.noting(expiry_note(poll))
-            return _with_live_gate(environment, poll, result)
-        if why := cannot_judge(poll):
-            return replace(Result.failed(Exit.TIMED_OUT, why), decision=Decision.REFUSED)
+            return _finish(environment, poll, result)
+        if cause := cannot_judge(poll):
+            return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
         environment.journal.say(poll.now, str(awaited))
         poller.wait(POLL_AGAIN)
         poll = advance(poll.run_state, poller.poll(), parameters)
 
 
+def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -> Finding | None:
+    if result.decision is Decision.CONVERGED:
+        waits = heartbeats_to_succeed(poll)
+        return Finding("", waits[0].reason) if waits else None
+    if result.exit is Exit.REFUSED:
+        return refused_too_soon(poll, lease_state)
+    return None
+
+
+def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
+    """Write the step's output, and return its final result."""
+    if result.decision is not Decision.ROLL:  # no later step will give these warnings
+        for finding in (*unknown_pools(poll), *unused_waivers(poll)):
+            environment.journal.say(poll.now, str(finding))
+        result = result.noting(expiry_note(poll))
+    call = trial_call(poll.snapshot, poll.parameters, drill=False) if poll.parameters.enforce else ""
+    environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
+    return _with_live_gate(environment, poll, result)
+
+
 def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Result:
-    """Test the admission gate in enforce mode. Return a failure if it is not in effect, or else the unchanged preflight
-    `result`.
+    """Test the admission gate in enforce mode. Return a failure if it is not in effect, or else `result`.
 
     The test runs even if preflight has already refused the rollout, because a refusal alone does not stop Cluster API
     from removing machines. Without a working gate, the operator must be told to pause the rollout.
     """
     if not poll.parameters.enforce or result.decision not in (Decision.ROLL, Decision.REFUSED):
         return result
-    why = why_not_live(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
-    return without_gate(poll, why) if why else result
+    problem = why_not_live(environment.cluster, environment.clock, poll.parameters, tries=GATE_TRIES)
+    return without_gate(poll, problem) if problem else result
 
 
 def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
-    """Describe the unfinished Workflow that a later control-plane change has triggered, or return None if there is
-    none.
-    """
+    """Describe the unfinished Workflow that a later control-plane change has triggered. None if there is none."""
     pools = snapshot.pools_of(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:
         return None
-    live = pools[0]
-    if int(parameters.tcp_generation) >= live.generation:
+    control_plane = pools[0]
+    if int(parameters.tcp_generation) >= control_plane.generation:
         return None
-    name = triggered_workflow(live.name, live.uid, live.generation)
+    name = triggered_workflow(control_plane.name, control_plane.uid, control_plane.generation)
     try:
         newer = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)
     except NotFound:
         return None
     if text(newer, "status", "phase") in FINISHED:  # it may have been stopped, so this run proceeds
         return None
-    return f"{name} ({live} is at generation {live.generation})"
+    return f"{name} ({control_plane} is at generation {control_plane.generation})"

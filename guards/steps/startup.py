@@ -40,10 +40,10 @@ UNLISTED = (
 )
 
 
-def introduce(environment: Environment, parameters: Parameters, what: str) -> None:
-    where = f"Cluster {parameters.cluster_namespace}/{parameters.cluster_name}"
+def introduce(environment: Environment, parameters: Parameters, purpose: str) -> None:
+    cluster = f"Cluster {parameters.cluster_namespace}/{parameters.cluster_name}"
     budget = f"budget {parameters.max_concurrent_unavailable} per {parameters.budget_scope}"
-    environment.journal.say(environment.clock.now(), f"{where}, scope {parameters.scope}, {budget}: {what}")
+    environment.journal.say(environment.clock.now(), f"{cluster}, scope {parameters.scope}, {budget}: {purpose}")
 
 
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
@@ -52,7 +52,8 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
     poller = Poller(observer, environment.clock, environment.journal, prober)
     if parameters.enforce:
-        poller.heartbeats, poller.boot = environment.heartbeats, environment.clock.boot
+        poller.heartbeats = environment.heartbeats
+        poller.boot = environment.clock.boot
         poller.workloads = environment.workloads
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
@@ -67,8 +68,8 @@ def first_poll(environment: Environment, parameters: Parameters, poller: Poller)
     """
     if parameters.workflow_namespace:
         poller.reachable(lambda: require_permissions(environment, [WORKFLOW], parameters.workflow_namespace, ["get"]))
-    poller.reachable(lambda: _complain(_missing_reads(environment.cluster, parameters)))
-    poller.reachable(lambda: _complain(missing_on_permit(environment.cluster, parameters)))
+    poller.reachable(lambda: _raise_if_missing(_missing_reads(environment.cluster, parameters)))
+    poller.reachable(lambda: _raise_if_missing(missing_on_permit(environment.cluster, parameters)))
     return poller.poll()
 
 
@@ -78,7 +79,8 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
     Permissions on the configured control-plane provider's kinds are not required if the Cluster has another kind of
     control plane.
     """
-    adapter, namespace = registry.of_provider(parameters.control_plane_provider), parameters.cluster_namespace
+    adapter = registry.of_provider(parameters.control_plane_provider)
+    namespace = parameters.cluster_namespace
     missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
     if missing and adapter:
         with suppress(Forbidden, NotFound):
@@ -99,7 +101,7 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
     if unlisted:
         environment.journal.line(environment.clock.now(), UNLISTED.format(parameters.cluster_name))
         return False
-    _complain(missing)
+    _raise_if_missing(missing)
     return True
 
 
@@ -110,10 +112,10 @@ def peek_lease(environment: Environment, parameters: Parameters, poller: Poller)
 def require_permissions(
     environment: Environment, kinds: Iterable[Kind], namespace: str, verbs: Iterable[str] = READ
 ) -> None:
-    _complain(missing_permissions(environment.cluster, kinds, namespace, verbs))
+    _raise_if_missing(missing_permissions(environment.cluster, kinds, namespace, verbs))
 
 
-def _complain(missing: list[str]) -> None:
+def _raise_if_missing(missing: list[str]) -> None:
     if missing:
         apply = safe("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
         raise Forbidden("; ".join(missing)).advising(apply)
@@ -127,7 +129,8 @@ def workflow_state(environment: Environment, parameters: Parameters, poller: Pol
     """
     if not grants_permits(parameters):
         return WorkflowState()
-    namespace, name = parameters.workflow_namespace, parameters.workflow_name
+    namespace = parameters.workflow_namespace
+    name = parameters.workflow_name
     workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
     return WorkflowState(
@@ -147,5 +150,5 @@ def stored_result(
     if last is None or last.exit is None or not has_ended(lease_state, parameters.workflow_uid):
         return None
     workflow = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
-    again = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
-    return last.result if again else None
+    is_automatic_retry = retried(workflow, step)  # false after a manual `argo retry`, which starts afresh
+    return last.result if is_automatic_retry else None

@@ -1,6 +1,7 @@
 """The steps that supervise a rollout: `control-plane`, `workers` and `wait`."""
 
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from guards.core.lease_state import LeaseState, is_under_way
@@ -39,11 +40,11 @@ if TYPE_CHECKING:
 
 
 def run_control_plane(environment: Environment, parameters: Parameters) -> Result:
-    return _supervised(environment, parameters, Scope.CONTROL_PLANE)
+    return _run_scope(environment, parameters, Scope.CONTROL_PLANE)
 
 
 def run_workers(environment: Environment, parameters: Parameters) -> Result:
-    return _supervised(environment, parameters, Scope.WORKERS)
+    return _run_scope(environment, parameters, Scope.WORKERS)
 
 
 def run_wait(environment: Environment, parameters: Parameters) -> Result:
@@ -57,54 +58,66 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     introduce(environment, parameters, "watches while the run waits, grants no permit")
     poller = new_poller(environment, parameters)
     workflow = own_workflow(poller)
-    first, lease_state = first_poll(environment, parameters, poller), peek_lease(environment, parameters, poller)[0]
+    first = first_poll(environment, parameters, poller)
+    lease_state, _ = peek_lease(environment, parameters, poller)
     if stored := poller.reachable(lambda: stored_result(environment, parameters, WAIT, lease_state)):
         return stored
-    under_way, receiver = is_under_way(lease_state, parameters.workflow_uid), environment.receiver
+    under_way = is_under_way(lease_state, parameters.workflow_uid)
     scope = Scope(lease_state.progress_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit(lease_state)
     if under_way:
         poller.reachable(session.take_up)
-    notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
-    return stand_by(poller, first, session, notifier)
+    return stand_by(poller, first, session, _new_notifier(environment, session))
 
 
-def _supervised(environment: Environment, parameters: Parameters, scope: Scope) -> Result:
+@dataclass(frozen=True)
+class _Start:
+    """What the `control-plane` or `workers` step has read before it supervises anything."""
+
+    snapshot: Snapshot
+    lease_state: LeaseState
+    has_lease: bool
+
+
+def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -> Result:
     if not parameters.covers(scope):
         return Result(Exit.DONE, f"{scope} is not in scope {parameters.scope}: nothing to do")
-    only_watches = _why_it_only_watches(environment, parameters)
-    disabled = only_watches or _credential_problem(environment, parameters)
-    introduce(environment, parameters, f"{_may_do(parameters, disabled)}, waits for {scope}")
+    no_remediation = _why_no_remediation(environment, parameters)
+    # A bad credential is only announced here, because its Secret can be fixed while the step runs.
+    mode = _describe_mode(parameters, no_remediation or _credential_problem(environment, parameters))
+    introduce(environment, parameters, f"{mode}, waits for {scope}")
+
     poller = new_poller(environment, parameters)
+    start = _start_or_early_result(environment, parameters, scope, poller)
+    if isinstance(start, Result):
+        return start
+    if not parameters.workflow_uid:
+        return supervise(poller, start.snapshot, NoLease(scope))
+
+    session = _open_session(environment, parameters, scope, poller, start)
+    remediator = None if no_remediation else _new_remediator(environment, poller, session, start)
+    session.workflow = workflow_state(environment, parameters, poller)
+    return supervise(poller, start.snapshot, session, remediator, _new_notifier(environment, session))
+
+
+def _start_or_early_result(
+    environment: Environment, parameters: Parameters, scope: Scope, poller: Poller
+) -> _Start | Result:
+    """Read the cluster and the Lease. Return a result if the step has no work, has already ended or may not begin."""
     in_workflow = bool(parameters.workflow_uid)
     first = first_poll(environment, parameters, poller)
-    leased = has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
+    uses_lease = has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
     if not first.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
         return Result(Exit.DONE, f"Cluster {first.cluster.name} has no MachineDeployment: no workers to wait for")
-    lease_state = peek_lease(environment, parameters, poller)[0] if leased else LeaseState()
+    lease_state = peek_lease(environment, parameters, poller)[0] if uses_lease else LeaseState()
     if stored := poller.reachable(lambda: stored_result(environment, parameters, scope, lease_state)):
         return stored
     if not is_under_way(lease_state, parameters.workflow_uid):  # a run that has started skips these checks
-        refused = _refusal(environment, poller, first, lease_state, has_record=leased and in_workflow)
+        refused = _refusal(environment, poller, first, lease_state, has_record=uses_lease and in_workflow)
         if refused:
             return refused
-    if not in_workflow:
-        return supervise(poller, first, NoLease(scope))
-    session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
-    session.inherit(lease_state)
-    if not leased:
-        session.fence.lost = "the Cluster has no Lease"  # the session then never tries to acquire one
-    if is_under_way(lease_state, parameters.workflow_uid):
-        poller.reachable(session.take_up)
-    if first.no_remediation and not only_watches:
-        only_watches = first.no_remediation
-        environment.journal.line(environment.clock.now(), only_watches)
-    remediator = None if only_watches or not leased else _remediator(environment, poller, session)
-    receiver = environment.receiver
-    notifier = Notifier(environment.clock, environment.journal, receiver, session) if receiver else None
-    session.workflow = workflow_state(environment, parameters, poller)
-    return supervise(poller, first, session, remediator, notifier)
+    return _Start(first, lease_state, uses_lease)
 
 
 def _refusal(
@@ -118,14 +131,39 @@ def _refusal(
     return overtaken(poll, poller.reachable(lambda: read_record(environment.cluster, poll.parameters)))
 
 
-def _remediator(environment: Environment, poller: Poller, session: LeaseSession) -> "Remediator":
-    """Create the Remediator, which reboots or deletes stuck machines.
+def _open_session(
+    environment: Environment, parameters: Parameters, scope: Scope, poller: Poller, start: _Start
+) -> LeaseSession:
+    session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
+    session.inherit(start.lease_state)
+    if not start.has_lease:
+        session.fence.lost = "the Cluster has no Lease"  # the session then never tries to acquire one
+    if is_under_way(start.lease_state, parameters.workflow_uid):
+        poller.reachable(session.take_up)
+    return session
+
+
+def _new_notifier(environment: Environment, session: LeaseSession) -> Notifier | None:
+    if not environment.receiver:
+        return None
+    return Notifier(environment.clock, environment.journal, environment.receiver, session)
+
+
+def _new_remediator(
+    environment: Environment, poller: Poller, session: LeaseSession, start: _Start
+) -> "Remediator | None":
+    """Create the Remediator, which reboots or deletes stuck machines. None if this Cluster cannot have one.
 
     If the run may delete Machines, first check that it has the RBAC permission to do so. The class is imported here, so
-    that steps that only monitor never load it.
+    that steps without remediation never load it.
     """
     from guards.runner.remediator import Remediator
 
+    if start.snapshot.no_remediation:
+        environment.journal.line(environment.clock.now(), start.snapshot.no_remediation)
+        return None
+    if not start.has_lease:
+        return None
     assert environment.talos is not None
     parameters = session.parameters
     if parameters.remediate is Remediate.REBOOT_DELETE:
@@ -135,19 +173,20 @@ def _remediator(environment: Environment, poller: Poller, session: LeaseSession)
     )
 
 
-def _may_do(parameters: Parameters, only_watches: str | None) -> str:
-    grants = "grants permits" if grants_permits(parameters) else ""
-    if grants and only_watches:
-        return f"{grants}, no remediation ({only_watches})" if parameters.max_remediations else grants
-    if not only_watches:
-        acts = "reboots or deletes" if parameters.remediate is Remediate.REBOOT_DELETE else "reboots"
-        stuck = format_duration(parameters.stuck_after)
-        may = f"up to {parameters.max_remediations} {acts} of machines stuck for {stuck}"
-        return f"{grants}, {may}" if grants else may
-    return f"watch mode ({only_watches})" if parameters.max_remediations else "watch mode"
+def _describe_mode(parameters: Parameters, no_remediation: str | None) -> str:
+    """Say whether the step grants permits and remediates, for the first line of its log."""
+    grants = grants_permits(parameters)
+    if not no_remediation:
+        actions = "reboots or deletes" if parameters.remediate is Remediate.REBOOT_DELETE else "reboots"
+        stuck_after = format_duration(parameters.stuck_after)
+        remediation = f"up to {parameters.max_remediations} {actions} of machines stuck for {stuck_after}"
+        return f"grants permits, {remediation}" if grants else remediation
+    if not parameters.max_remediations:  # nobody has asked for remediation, so its absence needs no reason
+        return "grants permits" if grants else "watch mode"
+    return f"grants permits, no remediation ({no_remediation})" if grants else f"watch mode ({no_remediation})"
 
 
-def _why_it_only_watches(environment: Environment, parameters: Parameters) -> str | None:
+def _why_no_remediation(environment: Environment, parameters: Parameters) -> str | None:
     """Return why this step may not reboot or delete stuck machines, or None if that is enabled.
 
     This does not check whether the Talos credential is valid.

@@ -35,15 +35,14 @@ def run_backstop(
     journal.count({MAY_PING: int(may_ping)})
     if may_ping and (problem := surroundings.ping()):
         reports.append(Report(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
-    return journal.end(clock.now(), _ending(reports))
+    return journal.end(clock.now(), _result(reports))
 
 
-def _ending(reports: list[Report]) -> Result:
+def _result(reports: list[Report]) -> Result:
     failures = [report for report in reports if report.exit]
     news = [report for report in reports if report.is_news and not report.exit]
     if not failures and not news:
-        return Result(
-            Exit.DONE, f"nothing to start: {'; '.join(report.text for report in reports) or 'the pass is over'}"
-        )
+        summary = "; ".join(report.text for report in reports) or "the pass is over"
+        return Result(Exit.DONE, f"nothing to start: {summary}")
     code = failures[0].exit if failures else Exit.DONE
     return Result(code, "; ".join(report.text for report in (*failures, *news)))

@@ -127,7 +127,8 @@ class ClusterPass:
         arguments = arguments_of_next_run(poll, record, lease_state, self.parameters.starts)
         if arguments is None:
             return False
-        snapshot, namespace = poll.snapshot, self.parameters.workflow_namespace
+        snapshot = poll.snapshot
+        namespace = self.parameters.workflow_namespace
         as_the_run_sees_it = _first_poll(snapshot, lease_state, read_parameters({**settings, **arguments}))
         if preflight(as_the_run_sees_it, lease_state, None, None).decision is not Decision.ROLL:
             return False
@@ -141,7 +142,8 @@ class ClusterPass:
         return True
 
     def _announce(self, poll: Poll, record: RequestRecord, notice: Notice) -> Report:
-        parameters, now = poll.parameters, poll.snapshot.server_time
+        parameters = poll.parameters
+        now = poll.snapshot.server_time
         report = Report(sentences.message(notice.findings), is_news=True)
         if not notices.is_due(notice, record, now):
             return report
@@ -155,11 +157,11 @@ class ClusterPass:
         if problem := self._undeliverable.get(parameters.notify_secret) or receiver.send(message):
             self._undeliverable[parameters.notify_secret] = problem
             return Report(f"notification not sent: {problem}; {report.text}", Exit.UNREACHABLE)
-        change_record(self.cluster, parameters, lambda stored: _delivered(stored, notice, now))
+        change_record(self.cluster, parameters, lambda stored: _with_delivery(stored, notice, now))
         return report
 
 
-def _delivered(record: RequestRecord, notice: Notice, now: datetime) -> RequestRecord:
+def _with_delivery(record: RequestRecord, notice: Notice, now: datetime) -> RequestRecord:
     return with_notification(notices.without_old_topics(record, now), notice.topic, now)
 
 

@@ -22,22 +22,24 @@ from guards.talos.talosconfig import client_certificate
 def read_dates(
     talosconfigs: Mapping[str, bytes], kubeconfigs: Mapping[str, bytes], machines: Mapping[str, datetime]
 ) -> ExpiryDates:
-    """The files are keyed by the name of their Secret."""
-    of_talos, clients, authorities = {}, {}, {}
+    """Return the expiry dates in these files, which are keyed by the name of their Secret."""
+    talos_clients = {}
+    clients = {}
+    authorities = {}
     for secret, content in talosconfigs.items():
         with suppress(BadCredential, ValueError):
-            of_talos[secret] = from_pem(client_certificate(content)).end
+            talos_clients[secret] = from_pem(client_certificate(content)).end
     for secret, content in kubeconfigs.items():
         with suppress(Unusable, ValueError):
             authority, client = embedded_certificates(content)
             if client:
                 clients[secret] = from_pem(client).end
             authorities[secret] = last_end(authority)  # during a rotation, the bundle still has the old CA
-    return ExpiryDates(of_talos, clients, authorities, machines)
+    return ExpiryDates(talos_clients, clients, authorities, machines)
 
 
 def mounted_expiries(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) -> Iterator[Finding]:
-    """Each of the two folders has a subfolder for each mounted Secret."""
+    """Yield the credentials that expire soon. Each of the two folders has a subfolder for each mounted Secret."""
     snapshot = poll.snapshot
     key = talosconfig_key(snapshot.cluster.namespace, snapshot.cluster.name)
     machines = {}

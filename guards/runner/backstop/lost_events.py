@@ -25,27 +25,28 @@ def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: Backst
     of_talos = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
     for entry in parameters.control_planes or of_talos:
         namespace, _, kind = entry.partition("/")
-        yield from _namespace(cluster, clock, parameters, namespace, kind)
+        yield from _check_namespace(cluster, clock, parameters, namespace, kind)
 
 
-def _namespace(
+def _check_namespace(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, namespace: str, kind: str
 ) -> Iterator[Report]:
-    if not (adapters := registry.of_kind(kind)):
+    adapters = registry.of_kind(kind)
+    if not adapters:
         yield Report(f"{registry.unsupported(kind)}; next: capi-rollout export, and sync", Exit.CONTRACT)
         return
     try:
-        found = first_served(adapters, lambda each: cluster.list(each.kind, namespace, "", read_generation))
+        generations = first_served(adapters, lambda adapter: cluster.list(adapter.kind, namespace, "", read_generation))
     except KubeError as error:
         yield failed(f"{kind}s in {namespace}", error)
         return
-    if not found:
+    if not generations:
         yield Report(f"no {kind} in namespace {namespace}")
-    for generation in found:
+    for generation in generations:
         if isinstance(generation, Malformed):
             yield failed("unreadable", generation)
         elif _is_of_this_step(parameters, generation) or judge(generation, False, clock.now()).need is Need.START:
-            yield _one(cluster, clock, parameters, generation)
+            yield _check_control_plane(cluster, clock, parameters, generation)
 
 
 def _is_of_this_step(parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
@@ -55,7 +56,7 @@ def _is_of_this_step(parameters: BackstopParameters, generation: ControlPlaneGen
     return f"{generation.namespace}/{generation.cluster}" in parameters.clusters
 
 
-def _one(
+def _check_control_plane(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
 ) -> Report:
     name = f"{generation.namespace}/{generation.cluster}"
@@ -64,24 +65,24 @@ def _one(
     try:
         if name in parameters.clusters and _is_recorded(cluster, generation):
             return Report(f"{generation} needs no further run")
-        decision = judge(generation, _exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
-        return _follow(cluster, parameters, generation, decision)
+        decision = judge(generation, _run_exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
+        return _act_on_decision(cluster, parameters, generation, decision)
     except (KubeError, Unreadable) as error:
         return failed(str(generation), error)
 
 
-def _follow(
+def _act_on_decision(
     cluster: ManagementCluster,
     parameters: BackstopParameters,
     generation: ControlPlaneGeneration,
     decision: StartDecision,
 ) -> Report:
     namespace = parameters.workflow_namespace
-    seen = f"{generation} {decision.why}"
+    summary = f"{generation} {decision.why}"
     if decision.need is Need.UNKNOWN:
-        return Report(f"{seen}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED)
+        return Report(f"{summary}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED)
     if decision.need is Need.NOTHING:
-        return Report(seen)
+        return Report(summary)
     values = {
         "clusterName": generation.cluster,
         "clusterNamespace": generation.namespace,
@@ -91,10 +92,10 @@ def _follow(
         cluster.create(WORKFLOW, namespace, triggered_run(generation.run, namespace, values, parameters.instance_id))
     except Conflict:
         return Report(f"{generation} already has run {generation.run}")
-    return Report(f"{seen}: started {generation.run}", is_news=True)
+    return Report(f"{summary}: started {generation.run}", is_news=True)
 
 
-def _exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
+def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
     try:
         cluster.get(WORKFLOW, namespace, name)
     except NotFound:
@@ -114,7 +115,7 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
     """
     try:
         kind = required(item, "kind")
-        labelled = all(each.labelled for each in registry.of_kind(kind))
+        labelled = all(adapter.labelled for adapter in registry.of_kind(kind))
         generation = whole(item, "metadata", "generation")
         if not generation:
             raise Malformed(f"{kind} {text(item, 'metadata', 'name')}: metadata.generation is {generation}")
@@ -135,4 +136,4 @@ def read_generation(item: Object) -> ControlPlaneGeneration | Malformed:
 
 def _owning_cluster(item: Object) -> str:
     owners = items(item, "metadata", "ownerReferences")
-    return next((text(each, "name") for each in owners if text(each, "kind") == CLUSTER.name), "")
+    return next((text(owner, "name") for owner in owners if text(owner, "kind") == CLUSTER.name), "")

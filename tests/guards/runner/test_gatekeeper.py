@@ -57,7 +57,7 @@ class Step(ApiServer):
 
     def after_poll(self, **changes):
         self.requests.clear()
-        return self.keeper.after_poll(self.poll(**changes), WAIT)
+        return self.keeper.write_permits(self.poll(**changes), WAIT)
 
     def finish(self, exit=Exit.DONE, suspension=None, **changes):
         return self.keeper.finish(self.poll(**changes), Verdict(exit, "Result X.", suspension=suspension))
@@ -106,7 +106,7 @@ def test_permit_is_granted_only_if_preconditions_were_evaluated_in_the_current_p
     poll = step.poll()
     passed = Probed(poll.now - timedelta(seconds=age), {Probe.REFERENCES: ()})
     poll = replace(poll, snapshot=replace(poll.snapshot, probed=passed))
-    assert (step.keeper.after_poll(poll, WAIT), step.unrevoked) == (verdict, permits)
+    assert (step.keeper.write_permits(poll, WAIT), step.unrevoked) == (verdict, permits)
 
 
 def test_permit_is_granted_only_after_all_objects_are_listed_again():
@@ -150,7 +150,7 @@ def test_revoking_a_permit_needs_neither_freshly_listed_objects_nor_the_admissio
     step.put("Lease", NAME)
     poll = step.poll(whole=False, **change)
     step.seconds = 60
-    assert (step.keeper.after_poll(poll, WAIT), step.unrevoked) == (WAIT, [])
+    assert (step.keeper.write_permits(poll, WAIT), step.unrevoked) == (WAIT, [])
     assert step.events == [PermitChanged(NOON, False, "Machine", "cp-1")]
 
 
@@ -216,7 +216,7 @@ def test_no_permit_is_granted_from_cluster_state_older_than_ten_seconds(seconds,
     step = Step(cp=OLD)
     poll = step.poll()
     step.seconds = seconds
-    verdict = step.keeper.after_poll(poll, WAIT)
+    verdict = step.keeper.write_permits(poll, WAIT)
     assert step.unrevoked == permits
     assert ("too slowly" in verdict.findings[-1].text) is (not permits)
 
@@ -257,7 +257,7 @@ def test_step_grants_no_permit_unless_it_holds_the_lease():
 
 def test_no_permit_is_granted_at_the_poll_in_which_the_step_finishes():
     step, done = Step(cp=OLD), Verdict(Exit.DONE, "done")
-    assert (step.keeper.after_poll(step.poll(), done), step.unrevoked) == (done, [])
+    assert (step.keeper.write_permits(step.poll(), done), step.unrevoked) == (done, [])
 
 
 def test_needs_attention_alert_is_written_to_its_lease_only_when_it_starts_or_ends():

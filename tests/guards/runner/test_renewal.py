@@ -27,7 +27,7 @@ def poll_at(step: Step, seconds: float, *, relist: bool = True, **changes) -> Ve
         step.keeper.renewal.to_relist()
     poll = step.poll(**{"whole": False} | changes)
     poll = replace(poll, snapshot=replace(poll.snapshot, server_ahead=step.ahead))
-    return step.keeper.after_poll(step.keeper.with_workflow(poll), RARELY)
+    return step.keeper.write_permits(step.keeper.with_workflow(poll), RARELY)
 
 
 def expiries(step: Step) -> list:
@@ -55,7 +55,7 @@ def test_expiry_counts_from_the_poll_and_not_from_the_write(step: Step) -> None:
     step.seconds = 60
     poll = step.poll()
     step.seconds = 80
-    step.keeper.after_poll(poll, RARELY)
+    step.keeper.write_permits(poll, RARELY)
     assert expiries(step) == [after(145)]
 
 
@@ -63,7 +63,7 @@ def test_revocation_counts_from_the_write_and_not_from_the_poll(step: Step) -> N
     step.seconds = 10
     poll = step.poll(cp="old old old+rebooting")
     step.seconds = 60
-    step.keeper.after_poll(poll, RARELY)
+    step.keeper.write_permits(poll, RARELY)
     assert [each.revoked_at for each in step.gate.permits] == [after(60)]
 
 
@@ -78,7 +78,7 @@ def test_permit_that_expires_between_the_poll_and_the_write_is_not_renewed(step:
     step.seconds = 80
     poll = step.poll()
     step.seconds = 85
-    assert (step.keeper.after_poll(poll, RARELY).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
+    assert (step.keeper.write_permits(poll, RARELY).poll_within, expiries(step)) == (timedelta(seconds=5), [after(85)])
 
 
 @pytest.mark.parametrize("ahead", [-3600, 3600])

@@ -73,7 +73,7 @@ BUGS = (
         "raise", L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
     Bug("look-all-is-well", "guards/runner/backstop/__init__.py", "failures[0].exit if failures else Exit.DONE", "Exit.DONE",
         L + "test_unreadable_namespace_or_control_plane_does_not_block_other_runs"),
-    Bug("look-silent", LOOK, "    if not found:\n", "    if False:\n", L + "test_backstop_command_succeeds_with_a_note_if_a_namespace_has_no_control_plane"),
+    Bug("look-silent", LOOK, "    if not generations:\n", "    if False:\n", L + "test_backstop_command_succeeds_with_a_note_if_a_namespace_has_no_control_plane"),
     Bug("flags-of-others", FLAGS, "    if foreign:\n", "    if False:\n", "tests/guards/test_flags.py::test_missing_flag_invalid_value_or_flag_of_another_command_is_a_usage_error"),
     Bug("sensor-reads", ACCESS, 'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)',
         'SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create", "list")),)', LITTLE),

@@ -145,7 +145,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     monkeypatch.setattr(gatekeeper, "try_attention", Mock())
     monkeypatch.setattr(gatekeeper, "enforcement", Mock(return_value=Mock(problem=None, no_expiry="no clock")))
     monkeypatch.setattr(own_workflow, "why_not_rolling", Mock(return_value=None))
-    gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).after_poll(
+    gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).write_permits(
         poll, Verdict(None, "")
     )
     assert (write.call_count, journal.line.call_count) == (alone, alone)

@@ -1,0 +1,40 @@
+"""Write a poll's results to the step's log and to the Cluster's Events, without repeating earlier ones."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from guards.core.poll import Poll
+from guards.core.rollout.messages import log_lines
+from guards.core.rollout.messages.machine_events import Observed, changes, observe
+from guards.core.rollout.messages.notifications import Message
+from guards.core.verdict import Verdict
+from guards.kube.capi.events import announce_wait
+from guards.kube.ports import Clock, ManagementCluster
+from guards.output.journal import Journal
+
+
+@dataclass
+class Announcer:
+    cluster: ManagementCluster
+    clock: Clock
+    journal: Journal
+    _machines: dict[str, Observed] | None = None
+    """The machines at the previous poll. None before the first."""
+    _announced_ids: set[str] = field(default_factory=set)
+
+    def log_machine_changes(self, poll: Poll) -> None:
+        machines = observe(poll)
+        events = changes(poll.now, self._machines, machines)
+        self._machines = machines
+        self.journal.record(events, poll.run_state.replaced, poll.run_state.updated_machines)
+
+    def log_verdict(self, poll: Poll, verdict: Verdict) -> None:
+        self.journal.say(poll.now, *log_lines.lines(verdict))
+        self.journal.progress(*log_lines.weighted_progress(poll))
+
+    def create_events(self, poll: Poll, messages: Iterable[Message]) -> None:
+        """Create an Event on the Cluster for each message that this pod has not announced yet."""
+        for message in messages:
+            if message.id not in self._announced_ids:
+                announce_wait(self.cluster, self.clock, poll, message)
+                self._announced_ids.add(message.id)
