@@ -9,15 +9,12 @@ from guards.core.rollout.messages.machine_events import Observed, changes, obser
 from guards.core.rollout.messages.notifications import Message
 from guards.core.verdict import Verdict
 from guards.kube.capi.events import announce_wait
-from guards.kube.ports import Clock, ManagementCluster
-from guards.output.journal import Journal
+from guards.runner.poller import Poller
 
 
 @dataclass
 class Announcer:
-    cluster: ManagementCluster
-    clock: Clock
-    journal: Journal
+    poller: Poller
     _machines: dict[str, Observed] | None = None
     """The machines at the previous poll. None before the first."""
     _announced_ids: set[str] = field(default_factory=set)
@@ -26,15 +23,15 @@ class Announcer:
         machines = observe(poll)
         events = changes(poll.now, self._machines, machines)
         self._machines = machines
-        self.journal.record(events, poll.run_state.replaced, poll.run_state.updated_machines)
+        self.poller.journal.record(events, poll.run_state.replaced, poll.run_state.updated_machines)
 
     def log_verdict(self, poll: Poll, verdict: Verdict) -> None:
-        self.journal.say(poll.now, *log_lines.lines(verdict))
-        self.journal.progress(*log_lines.weighted_progress(poll))
+        self.poller.journal.say(poll.now, *log_lines.lines(verdict))
+        self.poller.journal.progress(*log_lines.weighted_progress(poll))
 
     def create_events(self, poll: Poll, messages: Iterable[Message]) -> None:
         """Create an Event on the Cluster for each message that this pod has not announced yet."""
         for message in messages:
             if message.id not in self._announced_ids:
-                announce_wait(self.cluster, self.clock, poll, message)
+                announce_wait(self.poller.observer.cluster, self.poller.clock, poll, message)
                 self._announced_ids.add(message.id)

@@ -20,7 +20,7 @@ from guards.kube.argo.workflow import is_suspended, of_finished, of_message, wit
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.ports import Object
-from guards.runner.loop import OUTAGE_LIMIT
+from guards.runner.poller import OUTAGE_LIMIT
 from guards.shared.durations import format_duration
 from guards.shared.stages import HOOKS_ENDED
 from guards.shared.text import printable

@@ -28,7 +28,7 @@ from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters
 from guards.probes.prober import Prober
-from guards.runner.loop import Poller
+from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.shared.preconditions import parse_probes
 from guards.shared.remedies import safe

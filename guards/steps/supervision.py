@@ -15,8 +15,9 @@ from guards.exits import Exit
 from guards.kube.access import MACHINE
 from guards.kube.lease.requests import read_record
 from guards.parameters import Parameters, Remediate, Scope
-from guards.runner.loop import Poller, supervise
+from guards.runner.loop import supervise
 from guards.runner.notifier import Notifier
+from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits
 from guards.runner.session import LeaseSession, NoLease
 from guards.runner.standby import WaitSession, own_workflow, stand_by, waiting_scope

@@ -19,7 +19,7 @@ def reader(client: "Client", target: "Target", name: str = "") -> "Reader":
     """Return a Reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     from guards.kube.capi.observe import Observer
     from guards.output.journal import Journal
-    from guards.runner.loop import Poller
+    from guards.runner.poller import Poller
     from workflows.live.mode import detect
     from workflows.live.situation import Reader
 

@@ -13,7 +13,8 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.errors import KubeError, Malformed, Unreachable
 from guards.output.journal import Journal
-from guards.runner.loop import OutageTooLong, Poller, rest
+from guards.runner.loop import rest
+from guards.runner.poller import OutageTooLong, Poller
 from tests.support.messages import says
 
 BEGIN = datetime(2026, 1, 1, 12, tzinfo=UTC)

@@ -18,7 +18,7 @@ from guards.output.journal import Journal
 from guards.parameters import Scope
 from guards.probes.context import Tools
 from guards.probes.prober import Prober
-from guards.runner.loop import Poller
+from guards.runner.poller import Poller
 from guards.shared.preconditions import parse_probes
 from tests.meta.bench.poll import peak
 from tests.meta.bench.table import computed

@@ -118,7 +118,7 @@ BUGS = (
     Bug("older-object-unseen", LISTS, "if int(version) < newest:", "if False:", OLDER + "client_detects_that_an_objects_resource_version_is_lower_than_in_an_earlier_response"),
     Bug("storm-of-reads", CLIENT, "throttle = min(self.reads.owed(), seconds)", "throttle = 0.0",
         "tests/guards/kube/test_pace.py::test_constant_changes_cause_at_most_two_reads_per_second"),
-    Bug("storm-of-lists", RUN, "throttle = min(self.observer.pace.owed(), seconds)", "throttle = 0.0",
+    Bug("storm-of-lists", "guards/runner/poller.py", "throttle = min(self.observer.pace.owed(), seconds)", "throttle = 0.0",
         STORMS + "test_event_storm_without_progress_causes_at_most_15_requests_a_minute"),
     Bug("milestone-without-worth", RUN, "if poll.run_state.progress != run_state.progress:", "if False:",
         STORMS + "test_step_polls_more_often_in_a_flood_of_watch_events_while_the_rollout_makes_progress"),

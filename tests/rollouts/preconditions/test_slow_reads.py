@@ -6,7 +6,7 @@ import pytest
 
 from guards.checks.session import WorkloadCluster
 from guards.probes.prober import Prober
-from guards.runner.loop import Poller
+from guards.runner.poller import Poller
 from guards.shared.workload_access import LOCAL_VOLUMES
 from guards.simulator import faults
 from guards.simulator.timing import NEVER

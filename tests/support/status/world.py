@@ -14,7 +14,7 @@ from guards.kube.errors import Conflict, Forbidden
 from guards.kube.ports import Object
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.runner.loop import Poller
+from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession
 from guards.shared.naming import run_metadata
 from guards.simulator import Simulation

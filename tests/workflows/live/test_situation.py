@@ -11,7 +11,7 @@ from guards.core.rollout.rules.budget import violations
 from guards.kube.access import WORKFLOW
 from guards.kube.capi.observe import Observer
 from guards.output.journal import Journal
-from guards.runner.loop import Poller
+from guards.runner.poller import Poller
 from guards.simulator import faults
 from guards.simulator.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE

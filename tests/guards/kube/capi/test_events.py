@@ -16,7 +16,8 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden
 from guards.output.journal import Journal
 from guards.parameters import Parameters, Scope
-from guards.runner.loop import Poller, supervise
+from guards.runner.loop import supervise
+from guards.runner.poller import Poller
 from guards.runner.session import NoLease
 from guards.simulator import Simulation
 from guards.simulator.scenarios import SCENARIOS

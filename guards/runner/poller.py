@@ -1,0 +1,161 @@
+"""Read snapshots of the cluster, and retry through outages of the management cluster's API."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import TypeVar
+
+from guards.core.heartbeats import Heartbeats
+from guards.core.model import Snapshot
+from guards.core.workloads import WorkloadSource
+from guards.exits import Exit
+from guards.kube.access import Kind
+from guards.kube.capi.observe import Observer
+from guards.kube.errors import KubeError, Malformed, Unreachable
+from guards.kube.ports import Clock
+from guards.output.journal import Journal
+from guards.probes.prober import LONGEST, SLOW, Prober
+from guards.shared.durations import format_duration
+from guards.shared.values import Boot
+
+OUTAGE_LIMIT = timedelta(minutes=15)
+"""The longest outage of the management cluster's API that a step tolerates.
+
+Outages are expected in a self-managed cluster, where the rollout also upgrades the API servers.
+"""
+RETRY_AFTER = timedelta(seconds=5)
+SHORTEST_WAIT = timedelta(milliseconds=1)
+
+T = TypeVar("T")
+
+
+@dataclass
+class Poller:
+    """A poller that retries through management API outages, and raises OutageTooLong after OUTAGE_LIMIT."""
+
+    observer: Observer
+    clock: Clock
+    journal: Journal
+    prober: Prober | None = None
+    on_outage: Callable[[], bool] = lambda: True
+    """A callback for when the management cluster's API cannot be read. In enforce mode it revokes the run's permits.
+
+    It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
+    """
+    heartbeats: Callable[[], Heartbeats | None] = lambda: None
+    boot: Callable[[], Boot | None] = lambda: None
+    workloads: WorkloadSource | None = None
+    _changed: frozenset[Kind] = field(default_factory=frozenset)
+    _unreachable_since: datetime | None = None
+    _errors: set[Exit] = field(default_factory=set)
+    """Exit codes of the errors seen during the current outage."""
+
+    def poll(self, *, whole: bool = False, also: frozenset[Kind] = frozenset()) -> Snapshot:
+        """Read the cluster and return a snapshot, retrying during API outages.
+
+        With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
+        """
+        self._changed |= also
+        snapshot = self.reachable(self.relist if whole else lambda: self._read(self._changed))
+        self._changed = frozenset()
+        return snapshot
+
+    def reachable(self, ask: Callable[[], T]) -> T:
+        """Return the result of the read-only call `ask`, retrying through outages."""
+        is_outage_handled = False
+        while True:
+            try:
+                answer = ask()
+            except (Unreachable, Malformed) as error:
+                is_outage_handled = is_outage_handled or self.on_outage()
+                self._note_failure(error)
+                self._sleep(self.observer.pace.owed())
+                self._changed |= self.clock.wait(RETRY_AFTER.total_seconds())
+            else:
+                self._unreachable_since = None
+                self._errors.clear()
+                return answer
+
+    def wait(self, period: timedelta) -> bool:
+        """Sleep for `period`, or return True early once a watched object changes and the rate limit allows a poll."""
+        self.reachable(self.observer.watch)
+        seconds = period.total_seconds()
+        throttle = min(self.observer.pace.owed(), seconds)
+        self._sleep(throttle)
+        if throttle == seconds:
+            return False
+        self._changed = self._changed or self.clock.wait(seconds - throttle)
+        return bool(self._changed)
+
+    def _sleep(self, seconds: float) -> None:
+        """Sleep for `seconds` without waking early.
+
+        Record which Kubernetes kinds change meanwhile, so that the next poll rereads them.
+        """
+        until = self.clock.now() + timedelta(seconds=seconds)
+        while (left := until - self.clock.now()) >= SHORTEST_WAIT:
+            self._changed |= self.clock.wait(left.total_seconds())
+
+    def relist(self) -> Snapshot:
+        """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
+        return self._read(self.observer.kinds, fresh=True)
+
+    def glance(self) -> Snapshot:
+        """Relist the Machines, and return a snapshot without preconditions. Raises KubeError without retrying."""
+        return replace(self.observer.poll(), heartbeats=self.heartbeats())
+
+    def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
+        if self.prober:
+            snapshot = self._read_with_preconditions(self.prober, kinds, fresh=fresh)
+        else:
+            snapshot = self.observer.poll(kinds)
+        if self.workloads:
+            snapshot = replace(snapshot, workloads=self.workloads.readings())
+        if boot := self.boot():
+            snapshot = replace(snapshot, boot=boot)
+        if heartbeats := self.heartbeats():
+            snapshot = replace(snapshot, heartbeats=heartbeats)
+        return snapshot
+
+    def _read_with_preconditions(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:
+        """Read the cluster and probe its preconditions. After slow probes, read it again for current lists."""
+        snapshot = self.observer.poll(kinds)
+        began = self.clock.now()
+        snapshot = prober.with_results(snapshot, fresh=fresh)
+        took = self.clock.now() - began
+        if snapshot.probed.at != snapshot.taken_at:
+            return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
+        prober.is_slow = took > SLOW
+        if took <= SLOW:
+            return snapshot
+        if took > LONGEST:
+            return snapshot  # its age withholds any permit
+        later = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
+        # No rule sees the first lists, and a successor that was Ready in or after them may hold data.
+        has_gap = snapshot.after_failure or _node_transitions(later) != _node_transitions(snapshot)
+        return prober.carried_over(snapshot, replace(later, after_failure=has_gap))
+
+    def _note_failure(self, error: KubeError) -> None:
+        """Log the failed read, and raise OutageTooLong once the outage has lasted for OUTAGE_LIMIT."""
+        now = self.clock.now()
+        self._unreachable_since = self._unreachable_since or now
+        self._errors.add(error.exit)
+        self.journal.say(now, f"poll failed: {error}; retrying for up to {format_duration(OUTAGE_LIMIT)}")
+        if now - self._unreachable_since >= OUTAGE_LIMIT:
+            end = error.exit if self._errors == {error.exit} else Exit.UNREACHABLE
+            raise OutageTooLong(f"no successful poll for {format_duration(OUTAGE_LIMIT)}: {error}", end) from error
+
+
+def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:
+    return {machine.uid: machine.node_ready_since for machine in snapshot.machines if machine.node}
+
+
+class OutageTooLong(KubeError):
+    """Raised when reading the management cluster has kept failing for OUTAGE_LIMIT.
+
+    Retrying the step helps if the API was unreachable, but not if an object was malformed.
+    """
+
+    def __init__(self, text: str, exit: Exit) -> None:
+        super().__init__(text)
+        self.exit = exit
