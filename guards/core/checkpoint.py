@@ -25,9 +25,11 @@ Such a suspension has no end time, so this length is assumed.
 """
 
 
+_LASTING_FIELDS = [field for field in fields(RunState) if field.metadata["lasting"]]
+
+
 def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
-    """Return the part of the run state that is kept while the Workflow is suspended, such as the start time and
-    counters.
+    """Return the part of the run state that is kept while the Workflow is suspended, such as its counters.
 
     The pod that starts after the suspension evaluates the machines from scratch.
     """
@@ -55,27 +57,22 @@ def lasting_part(run_state: RunState) -> RunState:
 
     A machine's lifecycle stage is included only while the machine is starting, deleting or down.
     """
-    kept: dict[str, Any] = {
-        one.name: getattr(run_state, one.name) for one in fields(RunState) if one.metadata["lasting"]
-    }
-    on_the_way = {
-        uid: one for uid, one in run_state.milestones.items() if one.rank != Rank.READY or uid in run_state.down_since
-    }
-    return RunState(**{**kept, "milestones": on_the_way})
+    values: dict[str, Any] = {field.name: getattr(run_state, field.name) for field in _LASTING_FIELDS}
+    values["milestones"] = {}
+    for uid, milestone in run_state.milestones.items():
+        if milestone.rank != Rank.READY or uid in run_state.down_since:
+            values["milestones"][uid] = milestone
+    return RunState(**values)
 
 
 def same(one: RunState, other: RunState) -> bool:
     """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
-    return all(
-        getattr(one, each.name) == getattr(other, each.name)
-        for each in fields(RunState)
-        if each.metadata["lasting"] and not each.metadata["moves"]
-    )
+    names = [field.name for field in _LASTING_FIELDS if not field.metadata["moves"]]
+    return all(getattr(one, name) == getattr(other, name) for name in names)
 
 
 def resumed(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:
-    """Return the saved run state for a new pod, with its timers corrected for the gap since the previous pod's last
-    Lease renewal.
+    """Return the saved run state for a new pod, with its timers corrected for the gap since the last Lease renewal.
 
     A change of the API server's clock can make that gap negative or very long. The saved timestamps are shifted so that
     it counts as between zero and LONGEST_GAP. Such a gap also resets the measured ages of objects, and how long
@@ -87,21 +84,21 @@ def resumed(run_state: RunState, renewed_at: datetime, now: datetime) -> RunStat
     counted = min(max(gap, timedelta(0)), LONGEST_GAP)
     if gap == counted:
         return run_state
-    moved = _moved(run_state, gap - counted)
-    odd = gap > LONGEST_GAP or gap < -SHARPEST
-    return replace(moved, ages_since=now, silent_since={}) if odd else moved
+    shifted = _shift_pod_times(run_state, gap - counted)
+    may_have_jumped = gap > LONGEST_GAP or gap < -SHARPEST
+    return replace(shifted, ages_since=now, silent_since={}) if may_have_jumped else shifted
 
 
-def _moved(run_state: RunState, by: timedelta) -> RunState:
-    ours = [one.name for one in fields(RunState) if one.metadata["lasting"] and not one.metadata["server_time"]]
-    return replace(run_state, **{name: _shifted(getattr(run_state, name), by) for name in ours})
+def _shift_pod_times(run_state: RunState, by: timedelta) -> RunState:
+    names = [field.name for field in _LASTING_FIELDS if not field.metadata["server_time"]]
+    return replace(run_state, **{name: _shift(getattr(run_state, name), by) for name in names})
 
 
-def _shifted(value: Any, by: timedelta) -> Any:
+def _shift(value: Any, by: timedelta) -> Any:
     if isinstance(value, datetime):
         return value + by
     if isinstance(value, Mapping):
-        return {key: _shifted(each, by) for key, each in value.items()}
+        return {key: _shift(entry, by) for key, entry in value.items()}
     if is_dataclass(value) and not isinstance(value, type):
-        return replace(value, **{one.name: _shifted(getattr(value, one.name), by) for one in fields(value)})
+        return replace(value, **{field.name: _shift(getattr(value, field.name), by) for field in fields(value)})
     return value

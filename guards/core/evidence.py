@@ -141,7 +141,8 @@ def same_host(one: str, other: str) -> bool:
 
     An empty name matches nothing, not even another empty name.
     """
-    one, other = _node_name(one), _node_name(other)
+    one = _node_name(one)
+    other = _node_name(other)
     if not one or not other:
         return False
     return one == other or one.split(".")[0] == other or one == other.split(".")[0]

@@ -64,7 +64,8 @@ class Heartbeats:
         """Return the Node's state at the latest successful read."""
         if self.read_at is None:
             return Pulse.AWAITED
-        if (beat := self.beats.get(node)) is None:
+        beat = self.beats.get(node)
+        if beat is None:
             return Pulse.MISSING
         if self.read_at - beat.seen_at > beat.lease.duration * OVERDUE:
             return Pulse.STALE
@@ -88,5 +89,8 @@ def after_read(before: Heartbeats, leases: Iterable[NodeLease], started: datetim
 
 def estimated(leases: Iterable[NodeLease], now: datetime) -> Heartbeats:
     """Return what a run would probably see, from a single read. It trusts clocks, so no permit may depend on it."""
-    beats = {each.node: Beat(each, now + SKEW - (each.age or timedelta(0)), each.age is not None) for each in leases}
+    beats = {}
+    for lease in leases:
+        renewed_at = now - (lease.age or timedelta(0))
+        beats[lease.node] = Beat(lease, renewed_at + SKEW, witnessed=lease.age is not None)
     return Heartbeats(now, beats)

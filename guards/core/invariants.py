@@ -38,32 +38,34 @@ def violations(snapshot: Snapshot, parameters: Parameters, gate: Gate, permit: P
     pool = _pool_of(snapshot, permit)
     if pool is None:
         return [Violation("target", "no pool has that Machine, or that generation of the MachineSet")]
-    usable = _usable(snapshot, gate)
-    taken = _taken(snapshot, pool, [permit])
+    usable = _usable_permits(snapshot, gate)
+    taken = _count_taken(snapshot, pool, [permit])
     # Two permits can each take a surplus machine, and together one that the pool needs.
-    others = [each for each in usable if each != permit]
+    others = [other for other in usable if other != permit]
     cost = max(_cost(snapshot, pool, permit, []), _cost(snapshot, pool, permit, others))
     # A retry is the one case in which an available machine goes out of turn, and beside its own open replacement.
-    named = {each.successor for each in gate.records.replacements}.intersection(parameters.repair_machines)
+    named = {record.successor for record in gate.records.replacements}.intersection(parameters.repair_machines)
     going = _may_take(snapshot, pool, permit)
     is_retry = taken == 1 and not named.isdisjoint(going)
     # A successor that goes before it has been available continues its replacement, and counts only as a going machine.
-    continued = [each for each in gate.records.replacements if each.successor in going and not each.available_at]
-    records = [each for each in gate.records.replacements if each not in continued[:taken]]
+    continued = [
+        record for record in gate.records.replacements if record.successor in going and not record.available_at
+    ]
+    records = [record for record in gate.records.replacements if record not in continued[:taken]]
 
     worst = _with_reboots(snapshot, parameters)
-    found = {}
+    problems = {}
     if pool.scope is Scope.CONTROL_PLANE:
-        found["quorum"] = _quorum(worst, pool, permit, usable)
+        problems["quorum"] = _quorum(worst, pool, permit, usable)
     if cost > 1 or (taken > 0 and parameters.repair):
-        found["cost"] = f"it takes {taken} available machines"
+        problems["cost"] = f"it takes {taken} available machines"
     if cost > 0:
-        found["budget"] = _budget(worst, parameters, pool, usable)
+        problems["budget"] = _budget(worst, parameters, pool, usable)
     if cost > 0 and pool.scope is Scope.WORKERS:
-        found["order"] = _order(worst, usable, is_retry=is_retry)
+        problems["order"] = _order(worst, usable, is_retry=is_retry)
     if taken > 0 and not is_retry:
-        found["replacement"] = _replacements(snapshot, parameters, pool, usable, records)
-    return [Violation(invariant, text) for invariant, text in found.items() if text]
+        problems["replacement"] = _replacements(snapshot, parameters, pool, usable, records)
+    return [Violation(invariant, text) for invariant, text in problems.items() if text]
 
 
 def _quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Permit]) -> str:
@@ -84,9 +86,9 @@ def _quorum(snapshot: Snapshot, pool: Pool, permit: Permit, usable: Sequence[Per
 def _budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit]) -> str:
     """If every usable permit were used, no more replicas would be missing than the budget allows."""
     missing = 0
-    for each in snapshot.pools:
-        if each.scope is pool.scope or parameters.budget_scope is BudgetScope.CLUSTER:
-            missing += _missing(snapshot, each, usable)
+    for peer in snapshot.pools:
+        if peer.scope is pool.scope or parameters.budget_scope is BudgetScope.CLUSTER:
+            missing += _count_missing(snapshot, peer, usable)
     if missing > parameters.max_concurrent_unavailable:
         return f"{missing} machines would be unavailable, and the budget is {parameters.max_concurrent_unavailable}"
     return ""
@@ -95,7 +97,7 @@ def _budget(snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequ
 def _order(snapshot: Snapshot, usable: Sequence[Permit], *, is_retry: bool) -> str:
     """A worker that the pool needs goes only once the control plane is complete, up to date and at rest."""
     for pool in snapshot.pools_of(Scope.CONTROL_PLANE):
-        if _missing(snapshot, pool, usable) > 0:
+        if _count_missing(snapshot, pool, usable) > 0:
             return f"{pool} lacks an available machine"
         for machine in snapshot.machines_in(pool):
             if not _is_up(machine) or _has_permit(machine, usable):  # a surplus hides it from the count above
@@ -109,7 +111,7 @@ def _replacements(
     snapshot: Snapshot, parameters: Parameters, pool: Pool, usable: Sequence[Permit], records: Sequence[Replacement]
 ) -> str:
     """Where data is guarded, an available machine goes only if fewer replacements are open than the budget allows."""
-    own_is_guarded = _is_guarded(parameters, pool_key(pool.scope, pool.name))
+    is_guarded = _is_guarded(parameters, pool_key(pool.scope, pool.name))
     count = 0
     for record in records:
         if record.departed_at is None:
@@ -120,38 +122,38 @@ def _replacements(
         lacks_a_worker = record.scope is Scope.WORKERS and record.gone_at and not is_filled
         if lacks_a_worker and pool.scope is Scope.CONTROL_PLANE and _awaits_upgrade(snapshot, pool, record):
             continue  # Cluster API creates that worker only after the control plane's upgrade
-        if own_is_guarded or _is_guarded(parameters, record.pool):
+        if is_guarded or _is_guarded(parameters, record.pool):
             count += 1
     successors = {record.successor for record in records}
-    for each in snapshot.pools:
-        if each is pool:
-            going = max(_taken(snapshot, each, usable), _announced(snapshot, each, records))
+    for peer in snapshot.pools:
+        if peer is pool:
+            going = max(_count_taken(snapshot, peer, usable), _count_announced(snapshot, peer, records))
             # Where nothing guards the data, a scale-down may take several machines in one write.
-            count += going if own_is_guarded else min(going, 1)
-        elif own_is_guarded or _is_guarded(parameters, pool_key(each.scope, each.name)):
-            count += max(_opened(snapshot, each, usable, successors), _announced(snapshot, each, records))
+            count += going if is_guarded else min(going, 1)
+        elif is_guarded or _is_guarded(parameters, pool_key(peer.scope, peer.name)):
+            count += max(_count_opened(snapshot, peer, usable, successors), _count_announced(snapshot, peer, records))
     if count > parameters.max_concurrent_unavailable:
         return f"{count} replacements would be open, and the budget is {parameters.max_concurrent_unavailable}"
     return ""
 
 
-def _announced(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
+def _count_announced(snapshot: Snapshot, pool: Pool, records: Sequence[Replacement]) -> int:
     """Count the available machines that have a record. Between a permitted write and the deletion, only that shows."""
     names = {record.name for record in records if record.departed_at is None}
     return sum(_is_up(machine) and machine.name in names for machine in snapshot.machines_in(pool))
 
 
-def _opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successors: set[str]) -> int:
+def _count_opened(snapshot: Snapshot, pool: Pool, usable: Sequence[Permit], successors: set[str]) -> int:
     """Count the replacements that these permits would open. A successor's replacement is open already."""
     candidates: set[str] = set()
     without_successor = []
     for permit in usable:
-        if found := successors.intersection(_may_take(snapshot, pool, permit)):
-            candidates |= found
+        if at_risk := successors.intersection(_may_take(snapshot, pool, permit)):
+            candidates |= at_risk
         else:
             without_successor.append(permit)
     # A permit can have more candidates than it takes, and those must not offset the machines of another permit.
-    return max(_taken(snapshot, pool, usable) - len(candidates), _taken(snapshot, pool, without_successor))
+    return max(_count_taken(snapshot, pool, usable) - len(candidates), _count_taken(snapshot, pool, without_successor))
 
 
 def _is_guarded(parameters: Parameters, key: str) -> bool:
@@ -192,27 +194,37 @@ def _is_up(machine: Machine) -> bool:
 def _pool_of(snapshot: Snapshot, permit: Permit) -> Pool | None:
     for pool in snapshot.pools:
         # A permit for a later generation would seem to take nothing now, and become usable afterwards.
-        sets = [each for each in pool.sets if each.generation == permit.generation]
+        sets = [machine_set for machine_set in pool.sets if machine_set.generation == permit.generation]
         targets = snapshot.machines_in(pool) if pool.scope is Scope.CONTROL_PLANE else sets
-        if any(each.uid == permit.uid and _names(permit, each) for each in targets):
+        if any(target.uid == permit.uid and _is_for(permit, target) for target in targets):
             return pool
     return None
 
 
-def _usable(snapshot: Snapshot, gate: Gate) -> list[Permit]:
+def _usable_permits(snapshot: Snapshot, gate: Gate) -> list[Permit]:
     """Return the permits and the overrides of single machines under which a write may still be stored."""
     earliest = snapshot.server_time - LATE_WRITE
     revoked_since = earliest - LATE_REVOCATION
     # A write that drops a stored permit does not end it at once, so that permit still counts.
-    dropped = [each for each in (snapshot.gate or gate).permits if each not in gate.permits]
-    permits = [p for p in (*gate.permits, *dropped) if p.revoked_at is None or p.revoked_at > revoked_since]
-    overrides = [each.as_permit for each in gate.overrides if each.expires_at is None or each.expires_at > earliest]
+    dropped = [permit for permit in (snapshot.gate or gate).permits if permit not in gate.permits]
+    usable = []
+    for permit in (*gate.permits, *dropped):
+        if permit.revoked_at is None or permit.revoked_at > revoked_since:
+            usable.append(permit)
+
     # An override can outlive a revert. No controller lowers a current MachineSet, except in a scale-down.
-    current = [s for p in snapshot.pools if p.name not in gate.held_pools for s in p.sets if not s.outdated]
-    return permits + [each for each in overrides if not any(_names(each, machine_set) for machine_set in current)]
+    current_sets = []
+    for pool in snapshot.pools:
+        if pool.name not in gate.held_pools:
+            current_sets += [machine_set for machine_set in pool.sets if not machine_set.outdated]
+    for override in gate.overrides:
+        is_in_effect = override.expires_at is None or override.expires_at > earliest
+        if is_in_effect and not any(_is_for(override.as_permit, machine_set) for machine_set in current_sets):
+            usable.append(override.as_permit)
+    return usable
 
 
-def _names(permit: Permit, target: Machine | MachineSet) -> bool:
+def _is_for(permit: Permit, target: Machine | MachineSet) -> bool:
     kind = MACHINE if isinstance(target, Machine) else MACHINE_SET
     return (permit.kind, permit.name) == (kind, target.name) and permit.uid in ("", target.uid)
 
@@ -222,27 +234,27 @@ def _has_permit(machine: Machine, permits: Sequence[Permit]) -> bool:
         # A Machine outlives its in-place update, which spends the permit.
         updated_at = machine.update_changed_at
         is_spent = updated_at and permit.granted_at and updated_at >= permit.granted_at
-        if _names(permit, machine) and not is_spent:
+        if _is_for(permit, machine) and not is_spent:
             return True
     return False
 
 
 def _cost(snapshot: Snapshot, pool: Pool, permit: Permit, earlier: Sequence[Permit]) -> int:
     """Count the pool's replicas that would lose their available machine if `permit` were used after the `earlier`."""
-    return _missing(snapshot, pool, [*earlier, permit]) - _missing(snapshot, pool, earlier)
+    return _count_missing(snapshot, pool, [*earlier, permit]) - _count_missing(snapshot, pool, earlier)
 
 
-def _missing(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+def _count_missing(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's replicas that would have no available machine after these permits were used."""
-    return max(pool.replicas - _left(snapshot, pool, permits), 0)
+    return max(pool.replicas - _count_left(snapshot, pool, permits), 0)
 
 
-def _taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+def _count_taken(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that these permits would remove."""
-    return _left(snapshot, pool, []) - _left(snapshot, pool, permits)
+    return _count_left(snapshot, pool, []) - _count_left(snapshot, pool, permits)
 
 
-def _left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
+def _count_left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
     """Count the pool's available machines that would remain after these permits were used."""
     if pool.scope is Scope.CONTROL_PLANE:
         return sum(_is_up(machine) and not _has_permit(machine, permits) for machine in snapshot.machines_in(pool))
@@ -251,11 +263,11 @@ def _left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
         floor = machine_set.replicas  # it may have been lowered already, although no machine is deleting yet
         for permit in permits:
             # The permitted write raises the generation, so a permit for another generation is spent.
-            if _names(permit, machine_set) and permit.generation == machine_set.generation:
+            if _is_for(permit, machine_set) and permit.generation == machine_set.generation:
                 floor = min(floor, permit.floor or 0)
         # Among machines of the same rank, assume that those that are up go first.
         machines = _members(snapshot, pool, machine_set.uid)
-        machines.sort(key=lambda m: (_rank(snapshot, pool, m), _is_up(m)))
+        machines.sort(key=lambda machine: (_rank(snapshot, pool, machine), _is_up(machine)))
         count += sum(_is_up(machine) for machine in machines[:floor])
     return count
 
@@ -263,8 +275,8 @@ def _left(snapshot: Snapshot, pool: Pool, permits: Sequence[Permit]) -> int:
 def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
     if pool.scope is Scope.CONTROL_PLANE:
-        return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _names(permit, machine)]
-    machine_set = next((each for each in pool.sets if _names(permit, each)), None)
+        return [machine.name for machine in snapshot.machines_in(pool) if _is_up(machine) and _is_for(permit, machine)]
+    machine_set = next((candidate for candidate in pool.sets if _is_for(permit, candidate)), None)
     if machine_set is None:
         return []
     members = _members(snapshot, pool, machine_set.uid)
@@ -275,12 +287,13 @@ def _may_take(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
 
 
 def _members(snapshot: Snapshot, pool: Pool, machine_set: str) -> list[Machine]:
-    return [m for m in snapshot.machines_in(pool) if m.machine_set == machine_set and not m.deleting_since]
+    machines = snapshot.machines_in(pool)
+    return [machine for machine in machines if machine.machine_set == machine_set and not machine.deleting_since]
 
 
 def _rank(snapshot: Snapshot, pool: Pool, machine: Machine) -> tuple[int, float]:
     """A MachineSet deletes the machine with the highest rank first (machineset_deletion_order.go, 1.14)."""
-    moves = any(each.moves and each.uid == machine.machine_set for each in pool.sets)
+    moves = any(machine_set.moves and machine_set.uid == machine.machine_set for machine_set in pool.sets)
     if moves and (machine.updating or not machine.node):
         return -1, 0  # an in-place update passes it over
     if machine.goes_first:  # these go by name, and no change of health can alter that

@@ -15,8 +15,11 @@ from guards.exits import Exit
 from guards.shared.text import all_or_none
 
 BUDGET_PERIOD = timedelta(hours=24)
-LONGEST_SENTENCE, LONGEST_COMMANDS, LONGEST_CAUSES = 4_000, 8_000, 6_000
-"""The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings."""
+
+# The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
+LONGEST_SENTENCE = 4_000
+LONGEST_COMMANDS = 8_000
+LONGEST_CAUSES = 6_000
 
 
 class Action(StrEnum):
@@ -181,22 +184,31 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
     inherits what is known about the API server's clock, how long machines were seen down, which of them may
     hold a last copy, and which hosts are yet to be wiped.
     """
-    paces = {
-        pool: (max(pace.turn, pace.starting or pace.turn),) for pool, pace in lease_state.paces.items() if pace.turn
-    }
-    measured = lease_state.progress.replacement_times if lease_state.progress else {}
-    unconfirmed = run_state.unconfirmed.union(lease_state.progress.unconfirmed if lease_state.progress else ())
-    blamed = {**(lease_state.progress.blamed if lease_state.progress else {}), **run_state.blamed}
-    times = {**paces, **measured, **run_state.replacement_times}
-    if lease_state.progress and run_state.looked_at is None:
-        run_state = replace(run_state, clock=lease_state.progress.clock, downtimes=lease_state.progress.downtimes)
-    if lease_state.progress and not run_state.freed_hosts:
-        earlier = lease_state.progress
-        run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
-    copies = run_state.last_copies.union(
-        lease_state.last_copies, lease_state.progress.last_copies if lease_state.progress else ()
+    typical_times = {}
+    for pool, pace in lease_state.paces.items():
+        if pace.turn:
+            typical_times[pool] = (max(pace.turn, pace.starting or pace.turn),)
+    if lease_state.progress:
+        run_state = _inherit(run_state, lease_state.progress)
+    return replace(
+        run_state,
+        replacement_times={**typical_times, **run_state.replacement_times},
+        last_copies=run_state.last_copies.union(lease_state.last_copies),
     )
-    return replace(run_state, replacement_times=times, unconfirmed=unconfirmed, blamed=blamed, last_copies=copies)
+
+
+def _inherit(run_state: RunState, earlier: RunState) -> RunState:
+    if run_state.looked_at is None:
+        run_state = replace(run_state, clock=earlier.clock, downtimes=earlier.downtimes)
+    if not run_state.freed_hosts:
+        run_state = replace(run_state, freed_hosts=earlier.freed_hosts, host_awaited_at=earlier.host_awaited_at)
+    return replace(
+        run_state,
+        replacement_times={**earlier.replacement_times, **run_state.replacement_times},
+        unconfirmed=run_state.unconfirmed.union(earlier.unconfirmed),
+        blamed={**earlier.blamed, **run_state.blamed},
+        last_copies=run_state.last_copies.union(earlier.last_copies),
+    )
 
 
 def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | None:
@@ -205,11 +217,15 @@ def unseen(last: LastRun | None, run: str, pools: Collection[str]) -> LastRun | 
     This run cannot fix that failure, so the Lease must keep it. `last` is the result stored in the Lease, which may be
     this run's own.
     """
-    if last is None or last.run == run:
-        return last.earlier if last else None
-    bad = (one for one in (last, last.earlier) if one and one.exit not in (None, Exit.DONE))
-    found = next((one for one in bad if not one.generations.keys() <= set(pools)), None)
-    return replace(found, earlier=None) if found else None
+    if last is None:
+        return None
+    if last.run == run:
+        return last.earlier
+    for outcome in filter(None, (last, last.earlier)):
+        has_failed = outcome.exit not in (None, Exit.DONE)
+        if has_failed and any(uid not in pools for uid in outcome.generations):
+            return replace(outcome, earlier=None)
+    return None
 
 
 def has_ended(lease_state: LeaseState, run: str) -> bool:
@@ -244,11 +260,11 @@ def with_act(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
 
 def settled(lease_state: LeaseState, act: RemediationRecord, state: State) -> LeaseState:
     """Return the Lease state with this action's state changed."""
-    changed = tuple(replace(a, state=state) if _is(a, act) else a for a in lease_state.acts)
+    changed = tuple(replace(other, state=state) if _is_same_act(other, act) else other for other in lease_state.acts)
     return replace(lease_state, acts=changed)
 
 
-def _is(one: RemediationRecord, other: RemediationRecord) -> bool:
+def _is_same_act(one: RemediationRecord, other: RemediationRecord) -> bool:
     return (one.uid, one.action, one.at) == (other.uid, other.action, other.at)
 
 
@@ -257,9 +273,10 @@ def act_on(lease_state: LeaseState, uid: str, action: Action) -> RemediationReco
 
     Each action is taken at most once per machine, not counting reboots that Talos refused.
     """
-    return next(
-        (act for act in lease_state.acts if act.uid == uid and act.action is action and not act.given_back), None
-    )
+    for act in lease_state.acts:
+        if act.uid == uid and act.action is action and not act.given_back:
+            return act
+    return None
 
 
 def refusals(lease_state: LeaseState, uid: str) -> tuple[RemediationRecord, ...]:
@@ -291,16 +308,14 @@ def pruned(lease_state: LeaseState, snapshot: Snapshot, gone: Collection[str]) -
     """
     since = snapshot.taken_at - BUDGET_PERIOD
     counted = spent(lease_state, snapshot)
-    acts = tuple(a for a in lease_state.acts if a.open or a in counted or a.at > since or a.uid not in gone)
+    acts = tuple(act for act in lease_state.acts if act.open or act in counted or act.at > since or act.uid not in gone)
     return replace(lease_state, acts=acts)
 
 
 def withdrawn(lease_state: LeaseState, act: RemediationRecord) -> LeaseState:
-    """Return the Lease state without the record of `act`, a reboot or delete that was planned but definitely never
-    sent.
-    """
+    """Return the Lease state without the record of a reboot or delete that was definitely never sent."""
     assert act.state is State.INTENDED
-    return replace(lease_state, acts=tuple(a for a in lease_state.acts if not _is(a, act)))
+    return replace(lease_state, acts=tuple(other for other in lease_state.acts if not _is_same_act(other, act)))
 
 
 def generations(snapshot: Snapshot) -> dict[str, int]:

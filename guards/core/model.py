@@ -398,16 +398,14 @@ class ClusterFacts:
 
 
 class Facts:
-    """A base class for immutable data that caches derived results, which are slow to compute for
-    thousands of machines.
-    """
+    """A base class for immutable data that caches derived results, which are slow for thousands of machines."""
 
     def once(self, conclusion: Callable[[Self], T]) -> T:
         """Return `conclusion(self)`, computing it only on the first call."""
         if conclusion not in self.worked_out:
             self.worked_out[conclusion] = conclusion(self)
-        found: T = self.worked_out[conclusion]
-        return found
+        result: T = self.worked_out[conclusion]
+        return result
 
     @cached_property
     def worked_out(self) -> dict[Any, Any]:
@@ -475,11 +473,7 @@ class Snapshot(Facts):
 
     @cached_property
     def _by_pool(self) -> dict[tuple[Scope, str], tuple[Machine, ...]]:
-        return {
-            (scope, pool): machines
-            for scope, of_scope in self._by_scope.items()
-            for pool, machines in _grouped(of_scope, attrgetter("pool")).items()
-        }
+        return _grouped(self.machines, attrgetter("scope", "pool"))
 
 
 Key = TypeVar("Key")
@@ -487,6 +481,6 @@ Key = TypeVar("Key")
 
 def _grouped(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
     groups: dict[Key, list[Machine]] = {}
-    for each, in_a_row in groupby(machines, key):  # sorted by name, so a pool's machines are mostly adjacent
-        groups.setdefault(each, []).extend(in_a_row)
-    return {each: tuple(found) for each, found in groups.items()}
+    for value, adjacent in groupby(machines, key):  # sorted by name, so a pool's machines are mostly adjacent
+        groups.setdefault(value, []).extend(adjacent)
+    return {value: tuple(members) for value, members in groups.items()}

@@ -44,9 +44,7 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Probed:
-    """The latest results of the probes that test a rollout's preconditions, such as whether the
-    machine image exists.
-    """
+    """The latest results of the probes that test a rollout's preconditions."""
 
     at: datetime | None = None
     """The time of the poll at which the preconditions were evaluated or confirmed. None before the first."""

@@ -8,7 +8,8 @@ from typing import Any
 from guards.core.replacements import Records
 from guards.shared.strict import HeldPools
 
-MACHINE, MACHINE_SET = "Machine", "MachineSet"
+MACHINE = "Machine"
+MACHINE_SET = "MachineSet"
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,4 +113,4 @@ class Gate:
     @property
     def entries(self) -> tuple[Permit, ...]:
         """Return the permits, and the overrides as permits."""
-        return (*self.permits, *(each.as_permit for each in self.overrides))
+        return (*self.permits, *(override.as_permit for override in self.overrides))

@@ -38,9 +38,7 @@ class Poll(Facts):
 
     @cached_property
     def scopes(self) -> tuple[Scope, ...]:
-        """Return the parts of the cluster that this run rolls out, in order: the control plane, the
-        workers, or both.
-        """
+        """Return what this run rolls out, in order: the control plane, the workers, or both."""
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
 
     def up_to(self, scope: Scope) -> tuple[Scope, ...]:
@@ -49,7 +47,7 @@ class Poll(Facts):
         For a run of the whole cluster, `up_to(WORKERS)` is the control plane and then the workers. The control plane
         comes first, because MachineSets wait until it is stable.
         """
-        return tuple(each for each in self.scopes if SCOPES.index(each) <= SCOPES.index(scope))
+        return tuple(covered for covered in self.scopes if SCOPES.index(covered) <= SCOPES.index(scope))
 
     @property
     def scopes_with_pools(self) -> tuple[Scope, ...]:
@@ -69,16 +67,16 @@ class Poll(Facts):
     def paused(self) -> tuple[str, ...]:
         """Return all paused objects that affect this run, as `Kind name`."""
         cluster = self.snapshot.cluster
-        found = [f"Cluster {cluster.name}"] if cluster.paused else []
+        paused = [f"Cluster {cluster.name}"] if cluster.paused else []
         for scope in self.scopes:
-            found += [what for pool in self.snapshot.pools_of(scope) for what in pool.paused]
-            found += [f"Machine {machine.name}" for machine in self.snapshot.machines_of(scope) if machine.paused]
-        return tuple(found)
+            for pool in self.snapshot.pools_of(scope):
+                paused += pool.paused
+            paused += [f"Machine {machine.name}" for machine in self.snapshot.machines_of(scope) if machine.paused]
+        return tuple(paused)
 
     @cached_property
     def parked(self) -> tuple[Pool, ...]:
-        """Return the MachineDeployments that the run skips for now, because they are paused or have an unsupported
-        strategy.
+        """Return the worker pools that the run skips for now: paused ones, and those with an unsupported strategy.
 
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
         the run.
@@ -95,33 +93,34 @@ class Poll(Facts):
 
         A paused worker pool blocks the run only when it needs a rollout and no other pool can make progress.
         """
-        aside = {what for pool in self.parked for what in pool.paused}
-        aside |= {f"Machine {machine.name}" for pool in self.parked for machine in self.snapshot.machines_in(pool)}
-        return tuple(what for what in self.paused if what not in aside)
+        skipped: set[str] = set()
+        for pool in self.parked:
+            skipped.update(pool.paused)
+            skipped.update(f"Machine {machine.name}" for machine in self.snapshot.machines_in(pool))
+        return tuple(reference for reference in self.paused if reference not in skipped)
 
     def progress_timeout(self, scope: Scope) -> timedelta:
-        """Return how long the rollout of the control plane or the workers (`scope`) may go without progress before it
-        times out.
-        """
-        asked = self.parameters
-        return asked.control_plane_timeout if scope is Scope.CONTROL_PLANE else asked.workers_timeout
+        """Return how long the rollout of `scope` may go without progress."""
+        if scope is Scope.CONTROL_PLANE:
+            return self.parameters.control_plane_timeout
+        return self.parameters.workers_timeout
 
-    def remembering(self, **streaks: Any) -> "Poll":
+    def remembering(self, **changes: Any) -> "Poll":
         """Return a copy of this poll with some fields of its run state changed.
 
         Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
         consecutive polls.
         """
-        poll = replace(self, run_state=replace(self.run_state, **streaks))
+        poll = replace(self, run_state=replace(self.run_state, **changes))
         poll.worked_out.update(self.worked_out)
         return poll
 
 
 def _is_busy(snapshot: Snapshot, pool: Pool) -> bool:
     machines = snapshot.machines_in(pool)
-    return len(machines) != pool.replicas or any(
-        m.outdated or not (is_available(m) and has_settled(m)) for m in machines
-    )
+    if len(machines) != pool.replicas:
+        return True
+    return any(machine.outdated or not (is_available(machine) and has_settled(machine)) for machine in machines)
 
 
 def budget_of(poll: Poll, *scopes: Scope) -> int:
@@ -142,10 +141,10 @@ def age(instant: datetime, poll: Poll) -> timedelta:
 
     A timestamp in the future has age zero. A controller may write one after the server's clock has jumped backwards.
     """
-    found = poll.snapshot.server_time - instant
+    elapsed = poll.snapshot.server_time - instant
     if poll.run_state.ages_since is not None:
-        found = min(found, poll.now - poll.run_state.ages_since)
-    return max(found, timedelta(0))
+        elapsed = min(elapsed, poll.now - poll.run_state.ages_since)
+    return max(elapsed, timedelta(0))
 
 
 def is_young(machine: Machine, poll: Poll) -> bool:
@@ -199,7 +198,8 @@ def is_settling(machine: Machine, poll: Poll) -> bool:
     It is stable once it runs its new version and has been Ready for 90 s (AFTER_UPDATE). Each change of its Ready
     condition restarts the 90 s. Changes later than one progress timeout after the update are ignored.
     """
-    if (ended := updated_at(machine)) is None:
+    ended = updated_at(machine)
+    if ended is None:
         return False
     if machine.old_kubelet and age(ended, poll) < KUBELET_LIMIT:
         return True
@@ -234,7 +234,7 @@ def seen_available(snapshot: Snapshot) -> frozenset[str]:
 
 
 def _available(snapshot: Snapshot) -> frozenset[str]:
-    return frozenset(m.uid for m in snapshot.machines if is_available(m))
+    return frozenset(machine.uid for machine in snapshot.machines if is_available(machine))
 
 
 def others(snapshot: Snapshot) -> tuple[Machine, ...]:
@@ -243,5 +243,5 @@ def others(snapshot: Snapshot) -> tuple[Machine, ...]:
 
 
 def _others(snapshot: Snapshot) -> tuple[Machine, ...]:
-    well = seen_available(snapshot)
-    return tuple(machine for machine in snapshot.machines if machine.uid not in well)
+    available = seen_available(snapshot)
+    return tuple(machine for machine in snapshot.machines if machine.uid not in available)

@@ -52,5 +52,6 @@ def after(before: Reading | None, new: Reading, passed: bool, now: datetime, ser
         return replace(new, passed=before.passed if before else None)
     since = now
     if before and before.passing_since and before.is_fresh(now):
-        since, server_ahead = before.passing_since, before.server_ahead
+        since = before.passing_since
+        server_ahead = before.server_ahead
     return replace(new, passing_since=since, server_ahead=server_ahead, passed=(since, new.started_at))

@@ -111,7 +111,7 @@ class Replacement:
     @property
     def closing_discards(self) -> str:
         """What a person gives up by closing this record. Print it wherever `commands.close` is offered."""
-        machines = ", ".join(each.machine for each in self.pending)
+        machines = ", ".join(departure.machine for departure in self.pending)
         hooks = f"the afterMachine hooks of {machines} and " if machines else ""
         if self.scale_down:
             return f"{hooks}any checks after {self}"
@@ -121,7 +121,7 @@ class Replacement:
 
     def owes_hooks(self, machine: str) -> bool:
         """Return whether this machine's `afterMachine` hooks have yet to succeed."""
-        return any(each.machine == machine for each in self.pending)
+        return any(departure.machine == machine for departure in self.pending)
 
     def __str__(self) -> str:
         if self.in_place and self.name == self.successor:

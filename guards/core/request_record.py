@@ -12,8 +12,10 @@ from enum import StrEnum
 from guards.core.model import Pool, Snapshot
 from guards.parameters import Scope
 
-ENDED, RECOVERED, HELD = "ended", "recovered", "held"
-"""The topics in `RequestRecord.notified` that concern one request, and are news again after the next."""
+# The topics in `RequestRecord.notified` that concern one request, and are news again after the next.
+ENDED = "ended"
+RECOVERED = "recovered"
+HELD = "held"
 
 
 class Origin(StrEnum):

@@ -130,7 +130,7 @@ class Preparation:
 
 def blame(hooks: str) -> str:
     """Return the remark that names the hooks which may have caused a hold. Empty without hooks."""
-    return hooks and f"this began with the hooks {hooks}, which may be the cause"
+    return f"this began with the hooks {hooks}, which may be the cause" if hooks else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,8 +12,9 @@ from guards.shared.hooks import Phase, hooks_of
 from guards.shared.remedies import Remedy
 from guards.shared.storage import step_values
 
-FINISH, CONTINUE = "finish the current machine only", "continue the rollout"
-"""The texts of the two remedies after a stop."""
+# The texts of the two remedies after a stop.
+FINISH = "finish the current machine only"
+CONTINUE = "continue the rollout"
 
 
 def undone_steps(parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]) -> list[str]:

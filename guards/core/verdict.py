@@ -79,20 +79,27 @@ def storable(findings: Iterable[Finding], limit: int) -> tuple[Finding, ...]:
 
     Long causes are shortened first. Then findings without remedies are left out, then the most destructive remedies.
     """
-
-    def fits() -> bool:
-        return len(json.dumps([dataclasses.asdict(each) for each in kept])) <= limit
-
     kept = list(findings)
-    if not fits():
-        kept = [replace(each, text=cut(each.text, 400), gist=cut(each.gist, 400)) for each in kept[:20]]
-    while kept and not fits():
-        bare, remedies = [each for each in kept[3:] if not each.remedies], remedies_in(kept)
-        if bare or not remedies:
-            kept.remove((bare or kept)[-1])
+    if _json_size(kept) > limit:
+        kept = [replace(finding, text=cut(finding.text, 400), gist=cut(finding.gist, 400)) for finding in kept[:20]]
+    while kept and _json_size(kept) > limit:
+        dispensable = [finding for finding in kept[3:] if not finding.remedies]
+        remedies = remedies_in(kept)
+        if dispensable:
+            kept.remove(dispensable[-1])
+        elif remedies:
+            kept = [_without_remedy(finding, remedies[-1]) for finding in kept]
         else:
-            kept = [replace(each, remedies=tuple(r for r in each.remedies if r != remedies[-1])) for each in kept]
+            kept.remove(kept[-1])
     return tuple(kept)
+
+
+def _json_size(findings: list[Finding]) -> int:
+    return len(json.dumps([dataclasses.asdict(finding) for finding in findings]))
+
+
+def _without_remedy(finding: Finding, dropped: Remedy) -> Finding:
+    return replace(finding, remedies=tuple(remedy for remedy in finding.remedies if remedy != dropped))
 
 
 def led_by(remedies: Iterable[Remedy], findings: Iterable[Finding]) -> tuple[Finding, ...]:
@@ -156,7 +163,8 @@ class Wait:
 
     @property
     def finding(self) -> Finding:
-        held = f"{self.before} {'are' if ', ' in self.before else 'is'} held" if self.before else "not finished yet"
+        verb = "are" if ", " in self.before else "is"
+        held = f"{self.before} {verb} held" if self.before else "not finished yet"
         return Finding(self.rule, f"{held}: {self.text}", self.pool, remedies=self.remedies, key=self.key)
 
 
@@ -272,7 +280,9 @@ class Result:
     @property
     def findings(self) -> tuple[Finding, ...]:
         """The causes of a failure. An error that has only a message is one cause."""
-        return self.causes or (() if self.exit is Exit.DONE else (Finding("", self.reason.removesuffix(".")),))
+        if self.causes or self.exit is Exit.DONE:
+            return self.causes
+        return (Finding("", self.reason.removesuffix(".")),)
 
     def adding(self, *more: Finding) -> "Result":
         """Return the result with further findings in its status message."""
@@ -302,8 +312,10 @@ class Result:
 
     def reason_within(self, limit: int) -> str:
         """Return `reason` as one line of at most `limit` bytes. No command is cut."""
-        fits = len(self.reason.encode()) <= limit or not self.causes
-        return cut(printable(self.reason if fits else sentences.failure(self.causes, self.label, limit), limit), limit)
+        reason = self.reason
+        if self.causes and len(reason.encode()) > limit:
+            reason = sentences.failure(self.causes, self.label, limit)
+        return cut(printable(reason, limit), limit)
 
     def text_within(self, limit: int) -> str:
         """Return `text` as one line of at most `limit` bytes. No command is cut.

@@ -14,7 +14,7 @@ def few(texts: Iterable[str], most: int = 3) -> str:
 
 def plural(number: int, noun: str) -> str:
     """Format a count with its noun in the singular or plural, such as `1 machine` or `2 machines`."""
-    return f"{number} {noun}{'s' * (number != 1)}"
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def names(machines: Iterable[Machine]) -> str:
@@ -38,12 +38,13 @@ def unmet_conditions(machine: Machine) -> tuple[str, ...]:
 
 def with_causes(text: str, machines: Iterable[Machine]) -> str:
     """Return `text` with the reported reasons why these machines are unavailable: at most two distinct ones."""
-    found: dict[str, list[Machine]] = {}
+    names_by_cause: dict[str, list[str]] = {}
     for machine in machines:
         unmet = few(unmet_conditions(machine))
         cause = f"required condition {unmet}" if unmet else machine.cause
         if machine.updating:
             cause = f"being updated in place, {machine.updating}"
         if cause and machine.deleting_since is None and not machine.stale:
-            found.setdefault(cause, []).append(machine)
-    return "; ".join([text, *(f"{few(m.name for m in found[cause])}: {cause}" for cause in list(found)[:2])])
+            names_by_cause.setdefault(cause, []).append(machine.name)
+    details = [f"{few(affected)}: {cause}" for cause, affected in names_by_cause.items()]
+    return "; ".join([text, *details[:2]])

@@ -75,15 +75,17 @@ def namespaces_to_inspect(budgets: Iterable[Budget]) -> list[str]:
 
     These have a PodDisruptionBudget that currently allows no eviction, or two that may select the same pod.
     """
-    found = set()
+    namespaces = set()
     selectors: dict[str, list[Selector]] = {}
     for budget in budgets:
         if budget.selector is not None:
             selectors.setdefault(budget.namespace, []).append(budget.selector)
             if not _allows_now(budget):
-                found.add(budget.namespace)
-    found |= {name for name, each in selectors.items() if any(a.may_overlap(b) for a, b in combinations(each, 2))}
-    return sorted(found)
+                namespaces.add(budget.namespace)
+    for namespace, in_namespace in selectors.items():
+        if any(first.may_overlap(second) for first, second in combinations(in_namespace, 2)):
+            namespaces.add(namespace)
+    return sorted(namespaces)
 
 
 def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, set[str]]:
@@ -92,7 +94,7 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
     `pods` must include all pods of the budgets' namespaces, because each budget is evaluated over all the pods that it
     selects.
     """
-    found: dict[Obstacle, set[str]] = {}
+    blocked_nodes: dict[Obstacle, set[str]] = {}
     index = _index(pods)
     refusals = {}
     budgets_of: dict[int, dict[str, Budget]] = {}
@@ -106,15 +108,15 @@ def obstacles(budgets: Sequence[Budget], pods: Sequence[Pod]) -> dict[Obstacle, 
         if not selecting:
             continue
         budget, *others = selecting.values()
+        refusal = refusals[str(budget)]
         if others:
             cause = f"selects a pod that {others[0]} selects too, and the Eviction API refuses such a pod"
-            overlap = Obstacle(
-                str(budget), Status.FAILED, cause, safe(f"delete {budget} or {others[0]}, or narrow its selector")
-            )
-            found.setdefault(overlap, set()).add(pod.node)
-        elif (refusal := refusals[str(budget)]) and (pod.ready or not budget.evicts_unhealthy):
-            found.setdefault(refusal, set()).add(pod.node)
-    return found
+            fix = safe(f"delete {budget} or {others[0]}, or narrow its selector")
+            overlap = Obstacle(str(budget), Status.FAILED, cause, fix)
+            blocked_nodes.setdefault(overlap, set()).add(pod.node)
+        elif refusal and (pod.ready or not budget.evicts_unhealthy):
+            blocked_nodes.setdefault(refusal, set()).add(pod.node)
+    return blocked_nodes
 
 
 def _index(pods: Iterable[Pod]) -> _Index:
@@ -133,19 +135,28 @@ def _candidates(budget: Budget, index: _Index) -> list[Pod]:
     return min(groups, key=len, default=index.get((budget.namespace,), []))
 
 
-def budget_outcomes(pool: Pool, drained: Sequence[Machine], found: Mapping[Obstacle, set[str]]) -> Iterator[Outcome]:
+def budget_outcomes(
+    pool: Pool, drained: Sequence[Machine], blocked_nodes: Mapping[Obstacle, set[str]]
+) -> Iterator[Outcome]:
     """Yield an unmet precondition for machines that cannot be drained because of a PodDisruptionBudget.
 
     For each problem with a PodDisruptionBudget, report the first Ready machine that it blocks, and every blocked
     machine that is not Ready.
     """
-    for each in sorted(found, key=lambda each: (each.budget, each.cause)):
-        stopped = [machine for machine in drained if machine.node in found[each]]
-        ready = [machine for machine in stopped if machine.ready is Ready.TRUE]
-        for machine in (*ready[:1], *(machine for machine in stopped if machine.ready is not Ready.TRUE)):
-            text = f"PodDisruptionBudget {each.budget} {each.cause}, so Node {machine.node} cannot be drained"
+    for obstacle in sorted(blocked_nodes, key=lambda obstacle: (obstacle.budget, obstacle.cause)):
+        blocked = [machine for machine in drained if machine.node in blocked_nodes[obstacle]]
+        ready = [machine for machine in blocked if machine.ready is Ready.TRUE]
+        not_ready = [machine for machine in blocked if machine.ready is not Ready.TRUE]
+        for machine in ready[:1] + not_ready:
+            text = f"PodDisruptionBudget {obstacle.budget} {obstacle.cause}, so Node {machine.node} cannot be drained"
             yield Outcome(
-                "disruption-budget", each.status, pool.reference, each.budget, text, machine.name, remedies=(each.fix,)
+                "disruption-budget",
+                obstacle.status,
+                pool.reference,
+                obstacle.budget,
+                text,
+                machine.name,
+                remedies=(obstacle.fix,),
             )
 
 
@@ -189,14 +200,14 @@ def _refusal(budget: Budget, selected: Sequence[Pod], index: _Index) -> Obstacle
     if at_best > budget.desired:
         return None
     cause = f"requires {budget.desired} of {at_best} pods to stay healthy"
-    return Obstacle(
-        name, Status.FAILED, cause, safe(_lifted(budget, alive, index) or f"add a replica, or relax the budget {name}")
-    )
+    advice = _advice_for_managed_budget(budget, alive, index) or f"add a replica, or relax the budget {name}"
+    return Obstacle(name, Status.FAILED, cause, safe(advice))
 
 
-def _lifted(budget: Budget, selected: Sequence[Pod], index: _Index) -> str:
+def _advice_for_managed_budget(budget: Budget, selected: Sequence[Pod], index: _Index) -> str:
     """Return the advice for a budget that an operator owns and that nobody can relax. Empty for any other."""
-    owners, waiver = {pod.controller for pod in selected}, f"disruption-budget/{budget.namespace}"
+    owners = {pod.controller for pod in selected}
+    waiver = f"disruption-budget/{budget.namespace}"
     if owners == {"InstanceManager"}:
         return (
             "Longhorn's operator lifts it during the drain unless the Node has a last replica, so add a `storage` "

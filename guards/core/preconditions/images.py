@@ -49,9 +49,7 @@ class Image:
 
     @property
     def name(self) -> str:
-        """Return the NAME by which a user refers to this image when waiving a precondition for it, in the form
-        `RULE/NAME`.
-        """
+        """Return the NAME of this image in a waiver `RULE/NAME`."""
         return re.sub(r"[^-A-Za-z0-9._/]", "-", self.label.rpartition("://")[2])[:320]
 
 
@@ -96,28 +94,35 @@ def in_registry(reference: str, mirrors: Mapping[str, Mirror], private: Iterable
 
     `private` lists the hosts that need credentials or special TLS settings. The lookup skips them.
     """
-    if not (match := _REFERENCE.fullmatch(reference)):
+    match = _REFERENCE.fullmatch(reference)
+    if not match:
         invalid = Problem(Status.FAILED, "it is not a valid image reference", "correct it in git")
         return Image("(reference not shown)", (invalid,))
-    host, repository = match["host"] or "docker.io", match["repository"]
+    host = match["host"] or "docker.io"
+    repository = match["repository"]
     if host == "docker.io" and "/" not in repository:
         repository = f"library/{repository}"
     path = f"/{repository}/manifests/{match['digest'] or match['tag'] or 'latest'}"
     mirror = mirrors.get(host) or mirrors.get("*") or Mirror((), skip_fallback=False)
-    urls = [f"{_api(url, overrides)}{path}?ns={host}" for url, overrides in mirror.endpoints]
+    urls = [f"{_api_root(url, overrides)}{path}?ns={host}" for url, overrides in mirror.endpoints]
     if not (urls and mirror.skip_fallback):
-        urls.append(f"https://{'registry-1.docker.io' if host == 'docker.io' else host}/v2{path}")
-    closed = {"registry-1.docker.io" if each == "docker.io" else each for each in private}
-    sources = (
-        Problem(Status.SKIPPED, f"{host_of(url)} needs credentials or TLS settings")
-        if host_of(url) in closed
-        else source(url)
-        for url in urls
-    )
+        urls.append(f"https://{_api_host(host)}/v2{path}")
+
+    private_hosts = {_api_host(registry) for registry in private}
+    sources: list[str | Problem] = []
+    for url in urls:
+        if host_of(url) in private_hosts:
+            sources.append(Problem(Status.SKIPPED, f"{host_of(url)} needs credentials or TLS settings"))
+        else:
+            sources.append(source(url))
     return Image(reference, tuple(sources), in_registry=True)
 
 
-def _api(endpoint: str, overrides_path: bool) -> str:
+def _api_host(registry: str) -> str:
+    return "registry-1.docker.io" if registry == "docker.io" else registry
+
+
+def _api_root(endpoint: str, overrides_path: bool) -> str:
     base = endpoint.rstrip("/")
     return base if overrides_path or base.endswith("/v2") else f"{base}/v2"
 
@@ -155,7 +160,7 @@ def combined(problems: Sequence[Problem]) -> Problem:
 
     The image counts as missing only if every URL lacks it.
     """
-    statuses = {each.status for each in problems}
-    status = next(each for each in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if each in statuses)
-    fix = next((each.fix for each in problems if each.status is status and each.fix), "")
-    return Problem(status, ", ".join(dict.fromkeys(each.cause for each in problems)), fix)
+    statuses = {problem.status for problem in problems}
+    status = next(status for status in (Status.SKIPPED, Status.UNKNOWN, Status.FAILED) if status in statuses)
+    fix = next((problem.fix for problem in problems if problem.status is status and problem.fix), "")
+    return Problem(status, ", ".join(dict.fromkeys(problem.cause for problem in problems)), fix)

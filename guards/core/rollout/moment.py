@@ -28,7 +28,8 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
     missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
     if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
         return without_gate(poll, missing_gate)
-    if result.decision is Decision.ROLL and (unknown := _unreported(poll)):  # the run would start, and then wait
+    unknown = _why_status_is_stale(poll)
+    if result.decision is Decision.ROLL and unknown:  # the run would start, and then wait
         return replace(Result.failed(Exit.REFUSED, *unknown), decision=result.decision)
     awaited = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
     if awaited is None:
@@ -40,9 +41,10 @@ def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Re
 
 def budget_now(poll: Poll) -> Result:
     """Return whether the unavailability budgets are known to hold."""
-    found = [*has_pools(poll), *_unknown(poll), *violations(poll)] or _missing_now(poll) or _with_permits(poll)
-    if found:
-        return Result.failed(Exit.REFUSED, *led_by(remedies(poll), found))
+    findings = [*has_pools(poll), *_why_status_is_unknown(poll), *violations(poll)]
+    findings = findings or _missing_now(poll) or _permits_over_budget(poll)
+    if findings:
+        return Result.failed(Exit.REFUSED, *led_by(remedies(poll), findings))
     return Result(Exit.DONE, "; ".join(counts.line() for counts in budgets(poll)))
 
 
@@ -51,12 +53,12 @@ def _missing_now(poll: Poll) -> list[Finding]:
 
     One moment cannot tell a machine that was added from a successor that has failed.
     """
-    found = []
+    findings = []
     for counts in _relevant_budgets(poll):
         strict = replace(counts, scaling=(), uncreated=0)
         if strict.unexplained_slots > strict.allowed:
-            found.append(missing_replicas(strict, poll, poll.now))
-    return found
+            findings.append(missing_replicas(strict, poll, poll.now))
+    return findings
 
 
 def _relevant_budgets(poll: Poll) -> list[Counts]:
@@ -65,7 +67,7 @@ def _relevant_budgets(poll: Poll) -> list[Counts]:
     return [*budgets(poll), other] if other and other.label == Scope.CONTROL_PLANE else [*budgets(poll)]
 
 
-def _with_permits(poll: Poll) -> list[Finding]:
+def _permits_over_budget(poll: Poll) -> list[Finding]:
     """Count a machine that has a permit as gone, if there is no room for it. A killed run leaves its permit behind."""
     if any(counts.allowed > 0 for counts in _relevant_budgets(poll)):
         return []  # a permit is granted only within the budget
@@ -74,32 +76,35 @@ def _with_permits(poll: Poll) -> list[Finding]:
 
 def _usable_permits(poll: Poll) -> list[Finding]:
     close = safe("if no run is active, revoke it", commands.cli(poll, "gate close"))
-    return [Finding("permit", f"the permit for {each} may still be used", remedies=(close,)) for each in counted(poll)]
+    return [
+        Finding("permit", f"the permit for {permit} may still be used", remedies=(close,)) for permit in counted(poll)
+    ]
 
 
-def _unknown(poll: Poll) -> list[Finding]:
+def _why_status_is_unknown(poll: Poll) -> list[Finding]:
     """Return why the Machines' conditions may not show the Nodes' state. A run bridges that with what it saw before."""
-    if found := _unreported(poll):
-        return found
+    if findings := _why_status_is_stale(poll):
+        return findings
     if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
         text = f"{few(poll.paused)} is paused, so Cluster API does not report the state of its Nodes"
         return [Finding("paused", text, remedies=(commands.check_cluster(poll),))]
     return []
 
 
-def _unreported(poll: Poll) -> list[Finding]:
-    cluster, look = f"Cluster {poll.snapshot.cluster.name}", (commands.check_cluster(poll),)
+def _why_status_is_stale(poll: Poll) -> list[Finding]:
+    cluster = f"Cluster {poll.snapshot.cluster.name}"
+    check = (commands.check_cluster(poll),)
     if is_unreachable(poll.snapshot):
-        return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=look)]
+        return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=check)]
     if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
-        return [Finding("G4", f"the status of {names(hidden)} is out of date", cluster, remedies=look)]
+        return [Finding("G4", f"the status of {names(hidden)} is out of date", cluster, remedies=check)]
     return []
 
 
 def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
-    if found := [*has_pools(poll), *_unknown(poll)]:
-        return found
+    if findings := [*has_pools(poll), *_why_status_is_unknown(poll)]:
+        return findings
     result = preflight(poll, lease_state, None, None)
     if result.decision is Decision.CONVERGED:
         return _missing_now(poll) or _usable_permits(poll)
@@ -110,13 +115,14 @@ def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     open_records = unclosed(poll, scopes[-1])
     causes = [*unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
     text = "; ".join(causes) or f"a machine has changed within the last {format_duration(SETTLED)}, or is being updated"
-    ways = remedies(poll)
+    offered = remedies(poll)
     needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
-    if poll.parameters.enforce and needs_a_run and not ways:
-        ways = (new_run(commands.submit(poll), text="if no run is active, start one"),)
-    return [Finding("", text, remedies=ways)]
+    if poll.parameters.enforce and needs_a_run and not offered:
+        offered = (new_run(commands.submit(poll), text="if no run is active, start one"),)
+    return [Finding("", text, remedies=offered)]
 
 
 def settled(poll: Poll) -> str:
     cluster = poll.snapshot.cluster
-    return f"Cluster {cluster.namespace}/{cluster.name} has settled: {'; '.join(c.line() for c in budgets(poll))}"
+    summary = "; ".join(counts.line() for counts in budgets(poll))
+    return f"Cluster {cluster.namespace}/{cluster.name} has settled: {summary}"

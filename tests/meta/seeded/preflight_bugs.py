@@ -30,7 +30,7 @@ BUGS = (
         T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[two-deployments]"),
     Bug("shared-budget", REFUSALS, "and len(rolling) > 1", "and False",
         T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[shared-budget]"),
-    Bug("budget-left", REFUSALS, "if len(down) >= (limit := budget_of(poll, scope)):", "if False:",
+    Bug("budget-left", REFUSALS, "if len(down) >= limit:", "if False:",
         T + "preflight.py::test_each_preflight_refusal_message_includes_its_rule_id_and_the_submit_command[budget-used-up]"),
     Bug("no-control-plane", REFUSALS,
         "if Scope.CONTROL_PLANE in poll.scopes and not snapshot.pools_of(Scope.CONTROL_PLANE):", "if False:",
@@ -65,6 +65,6 @@ BUGS = (
         T + "success_needs_health.py::test_preflight_reports_an_unhealthy_pool_even_if_another_pool_is_scaling"),
     Bug("superseded-hides-a-violation", PREFLIGHT, "if newer_run and _is_within_budget(poll):", "if newer_run:",
         T + "success_needs_health.py::test_preflight_ends_as_superseded_by_a_newer_run_only_if_the_cluster_is_within_its_budget"),
-    Bug("paused-pool-rolls", REFUSALS, "if not pool.is_paused and is_outdated(", "if is_outdated(",
+    Bug("paused-pool-rolls", REFUSALS, "if pool.is_paused or not is_outdated(", "if not is_outdated(",
         T + "idle_and_paused_pools.py::test_paused_pool_does_not_count_as_a_parallel_rollout"),
 )  # fmt: skip

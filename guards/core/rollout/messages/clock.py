@@ -26,7 +26,7 @@ def clock_findings(poll: Poll) -> Iterator[Finding]:
         )
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
     if early := dated_ahead(poll):
-        until = max(m.ready_since or m.created_at for m in early)
+        until = max(machine.ready_since or machine.created_at for machine in early)
         text = f"the status of {names(early)} is dated in the future: timers wait until {until:%Y-%m-%d %H:%M:%S} UTC"
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
     yield from _prolonged_overrides(poll)
@@ -38,7 +38,7 @@ def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
     if clock.jumped_at is None or not clock.set_back:
         return
     close = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)
-    for each in gate_of(poll.snapshot).overrides:
-        if each.expires_at and (each.at is None or each.at <= clock.jumped_at + clock.set_back):
+    for override in gate_of(poll.snapshot).overrides:
+        if override.expires_at and (override.at is None or override.at <= clock.jumped_at + clock.set_back):
             text = f"its override may end {format_duration(clock.set_back)} late, because the clock was set back"
-            yield Finding("clock", text, f"{each.kind} {each.name}", remedies=(close,))
+            yield Finding("clock", text, f"{override.kind} {override.name}", remedies=(close,))

@@ -24,7 +24,10 @@ PER_MACHINE = timedelta(minutes=30)
 def past_the_deadline(
     poll: Poll, deadline: timedelta, used: timedelta, left: timedelta | None = None
 ) -> Iterator[Finding]:
-    """`used` is the run's time so far, and `left` the caller's own estimate of the rest. A deadline of 0 is none."""
+    """Warn if the rollout will outlast the deadline. A deadline of 0 is none.
+
+    `used` is the run's time so far, and `left` the caller's own estimate of the rest.
+    """
     is_assumed = left is None and not any(poll.run_state.replacement_times.values())
     left = _time_left(poll) if left is None else left
     if poll.parameters.repair or not deadline or not left or used + left <= deadline:
@@ -40,8 +43,8 @@ def past_the_deadline(
 
 
 def fills_the_workflow(poll: Poll, done: int) -> Iterator[Finding]:
-    """`done` is the number of machines that the run has in its Workflow already."""
-    pending = {pool: count for pool, count in _pending(poll).items() if not pool.exempt}
+    """Warn if the Workflow has no room for the remaining hooks. It holds those of `done` machines already."""
+    pending = {pool: count for pool, count in _pending_counts(poll).items() if not pool.exempt}
     if poll.parameters.repair or not poll.parameters.enforce or not pending:
         return
     sizes = {pool: bytes_per_machine(poll.parameters, key_of(pool)) for pool in pending}
@@ -68,7 +71,7 @@ def _no_room(fitting: int, pending: int) -> Finding:
     return Finding("run-limit", text, remedies=remedies, key="size")
 
 
-def _pending(poll: Poll) -> dict[Pool, int]:
+def _pending_counts(poll: Poll) -> dict[Pool, int]:
     """Return the number of machines that the run has yet to replace in each pool, in rollout order."""
     counts = {}
     for pool in pools_in_order(poll):
@@ -84,7 +87,7 @@ def _pending(poll: Poll) -> dict[Pool, int]:
 def _time_left(poll: Poll) -> timedelta:
     measured = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
     typical = median_low(measured.values()) if measured else PER_MACHINE
-    times = {pool: count * measured.get(pool.reference, typical) for pool, count in _pending(poll).items()}
+    times = {pool: count * measured.get(pool.reference, typical) for pool, count in _pending_counts(poll).items()}
     if poll.parameters.enforce:
         return total_time(poll, times)
     return max(times.values(), default=timedelta(0))  # without the gate, all pools roll at once

@@ -28,20 +28,19 @@ def weighted_progress(poll: Poll) -> tuple[int, int]:
 
     Argo adds 1/1 for each finished pod of the run. A machine therefore weighs far more, less the pods that it needed.
     """
-    through, total = progress(poll)
-    listed = poll.parameters.hooks
-    hooks = sum(len(hooks_of(listed, phase, parse_hooks(listed))) for phase in Phase)
-    return through * max(MACHINE_WEIGHT - MOST_PODS - hooks, 0), total * MACHINE_WEIGHT
+    done, total = progress(poll)
+    configured = poll.parameters.hooks
+    hook_pods = sum(len(hooks_of(configured, phase, parse_hooks(configured))) for phase in Phase)
+    return done * max(MACHINE_WEIGHT - MOST_PODS - hook_pods, 0), total * MACHINE_WEIGHT
 
 
 def progress(poll: Poll) -> tuple[int, int]:
-    """Return the run's progress as (machines that are up to date and Ready, total replicas), over the pools that it
-    covers.
-    """
+    """Return how many machines of the run's pools are up to date and Ready, and the total of their replicas."""
     total = sum(pool.replicas for pool in poll.pools)
-    through = sum(
-        not (machine.outdated or machine.updating) and machine.deleting_since is None and machine.ready is Ready.TRUE
-        for pool in poll.pools
-        for machine in poll.snapshot.machines_in(pool)
-    )
-    return min(through, total), total
+    done = 0
+    for pool in poll.pools:
+        for machine in poll.snapshot.machines_in(pool):
+            is_up_to_date = not (machine.outdated or machine.updating)
+            if is_up_to_date and machine.deleting_since is None and machine.ready is Ready.TRUE:
+                done += 1
+    return min(done, total), total

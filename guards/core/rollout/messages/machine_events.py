@@ -33,10 +33,11 @@ class Observed:
 def observe(poll: Poll) -> dict[str, Observed]:
     """Return the supervised machines by name, oldest first."""
     available = seen_available(poll.snapshot)
-    return {
-        machine.name: _observed(machine, State.READY if machine.uid in available else _state(machine, poll), poll)
-        for machine in sorted(poll.machines, key=lambda machine: machine.created_at)
-    }
+    observations = {}
+    for machine in sorted(poll.machines, key=lambda machine: machine.created_at):
+        state = State.READY if machine.uid in available else _state(machine, poll)
+        observations[machine.name] = _observation(machine, state, poll)
+    return observations
 
 
 def _state(machine: Machine, poll: Poll) -> State:
@@ -49,14 +50,14 @@ def _state(machine: Machine, poll: Poll) -> State:
     return State.UNSEEN if explained_by_outage(machine, poll.run_state) else State.DOWN
 
 
-def _observed(machine: Machine, state: State, poll: Poll) -> Observed:
-    where = state, str(machine.scope), machine.pool
+def _observation(machine: Machine, state: State, poll: Poll) -> Observed:
+    scope = str(machine.scope)
     if state is not State.READY:
-        return Observed(*where, "" if state is State.UNSEEN else waits_for(machine))
+        return Observed(state, scope, machine.pool, "" if state is State.UNSEEN else waits_for(machine))
     if not is_new(machine, poll) or machine.ready_since is None:
-        return Observed(*where)
+        return Observed(state, scope, machine.pool)
     ahead = poll.snapshot.server_ahead
-    return Observed(*where, created=machine.created_at - ahead, ready=machine.ready_since - ahead)
+    return Observed(state, scope, machine.pool, created=machine.created_at - ahead, ready=machine.ready_since - ahead)
 
 
 def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:
@@ -70,14 +71,22 @@ def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[
     for name, gone in before.items():
         if name not in after:
             yield MachineChanged(at, name, State.ABSENT, gone.scope, gone.pool)
-    for name, now in after.items():
-        was = before.get(name)
-        moved = now.state is not was.state if was else now.state is not State.READY or now.created is not None
-        if moved:
-            times = (now.created, now.ready) if was is None or was.state is State.STARTING else (None, None)
-            yield MachineChanged(at, name, now.state, now.scope, now.pool, *times)
-        if now.reason != ("" if moved or was is None else was.reason):
-            yield Waiting(at, name, now.reason)
+    for name, current in after.items():
+        yield from _changes_of_machine(at, name, before.get(name), current)
+
+
+def _changes_of_machine(at: datetime, name: str, previous: Observed | None, current: Observed) -> Iterator[Event]:
+    if previous is None:  # an old machine that is Ready is no news
+        has_changed = current.state is not State.READY or current.created is not None
+    else:
+        has_changed = current.state is not previous.state
+    if has_changed:
+        was_starting = previous is None or previous.state is State.STARTING
+        times = (current.created, current.ready) if was_starting else (None, None)
+        yield MachineChanged(at, name, current.state, current.scope, current.pool, *times)
+    last_reason = previous.reason if previous and not has_changed else ""
+    if current.reason != last_reason:
+        yield Waiting(at, name, current.reason)
 
 
 def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[ReplacementChanged]:
@@ -85,7 +94,8 @@ def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[
 
     Unused permits are reported by separate events.
     """
-    old, new = ({r.name: r for r in each.replacements if r.departed_at} for each in (before, after))
+    old = {record.name: record for record in before.replacements if record.departed_at}
+    new = {record.name: record for record in after.replacements if record.departed_at}
     latest = {record.name: record for record in tracked(poll).replacements}
     for name in sorted(old.keys() ^ new.keys()):
         record = new.get(name) or latest.get(name) or old[name]

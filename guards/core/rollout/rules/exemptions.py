@@ -36,8 +36,10 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
         return _with_pool(snapshot, replace(pool, exempt=True, ungated=""))
     return replace(
         snapshot,
-        pools=tuple(each for each in snapshot.pools if each.uid != pool.uid),
-        machines=tuple(m for m in snapshot.machines if (m.scope, m.pool) != (pool.scope, pool.name)),
+        pools=tuple(other for other in snapshot.pools if other.uid != pool.uid),
+        machines=tuple(
+            machine for machine in snapshot.machines if (machine.scope, machine.pool) != (pool.scope, pool.name)
+        ),
         notes=(*snapshot.notes, f"{pool} is exempt: it is neither gated nor watched"),
     )
 
@@ -51,14 +53,16 @@ def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     against the unavailability budget, and their replacements are tracked.
     """
     if pool.strategy.type != "OnDelete":
-        wrong = "; ".join(each.text for each in strategy_of(pool))
+        wrong = "; ".join(finding.text for finding in strategy_of(pool))
         return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
-    outdated = {m.uid for m in snapshot.machines_in(pool) if m.outdated}
+    outdated = {machine.uid for machine in snapshot.machines_in(pool) if machine.outdated}
     if not outdated and not pool.unfinished:
         return snapshot
-    sets = tuple(replace(each, outdated=False) for each in pool.sets)
+    sets = tuple(replace(machine_set, outdated=False) for machine_set in pool.sets)
     snapshot = _with_pool(snapshot, replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated)))
-    machines = tuple(replace(m, outdated=()) if m.uid in outdated else m for m in snapshot.machines)
+    machines = tuple(
+        replace(machine, outdated=()) if machine.uid in outdated else machine for machine in snapshot.machines
+    )
     return replace(snapshot, machines=machines, notes=(*snapshot.notes, *left_to_delete(snapshot, pool.uid)))
 
 
@@ -72,4 +76,4 @@ def left_to_delete(snapshot: Snapshot, uid: str = "") -> list[str]:
 
 
 def _with_pool(snapshot: Snapshot, pool: Pool) -> Snapshot:
-    return replace(snapshot, pools=tuple(pool if each.uid == pool.uid else each for each in snapshot.pools))
+    return replace(snapshot, pools=tuple(pool if other.uid == pool.uid else other for other in snapshot.pools))

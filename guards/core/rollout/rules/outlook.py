@@ -11,6 +11,7 @@ from guards.core.gate.conditions.priority import goes_first, is_retry
 from guards.core.gate.conditions.records import open_replacements, retried_records
 from guards.core.gate.holds.order import needs_control_plane_run
 from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import Turn, is_any_unavailable, plan, wanted
@@ -31,10 +32,14 @@ def has_repairs(poll: Poll) -> bool:
     It can if it may remove a machine that is already unavailable, missing or surplus. It also can if an `afterMachine`
     hook is ready to run, or if an outdated machine is not Ready.
     """
-    turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
-    machines = (machine for turn in turns for machine in poll.snapshot.machines_in(turn.pool))
-    free = any(removal.free for turn in turns for removal in turn.removals)
-    return free or _has_due_hooks(poll) or any(m.outdated and not is_ready(m) for m in living(machines))
+    for turn in plan(poll):
+        if not poll.parameters.covers(turn.pool.scope):
+            continue
+        if any(removal.free for removal in turn.removals):
+            return True
+        if any(machine.outdated and not is_ready(machine) for machine in living(poll.snapshot.machines_in(turn.pool))):
+            return True
+    return _has_due_hooks(poll)
 
 
 def has_work(poll: Poll) -> bool:
@@ -83,7 +88,8 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
         return needs_an_operator(poll)
     if refused := _impossible_retry(poll):
         return refused
-    first = next((t for t in plan(poll) if t.pool.scope in poll.up_to(step) and t.pool not in poll.parked), None)
+    turns = [turn for turn in plan(poll) if turn.pool.scope in poll.up_to(step) and turn.pool not in poll.parked]
+    first = turns[0] if turns else None
     if first and first.hold and first.final:
         is_postponed = traits(first.hold.rule).completes_machine and is_any_unavailable(poll)
         if not is_postponed:
@@ -109,27 +115,38 @@ def _impossible_retry(poll: Poll) -> Finding | None:
     records = retried_records(poll)
     if not records or is_any_unavailable(poll):
         return None
-    why = "Cluster API would remove another machine first, or could do so"
+    reason = "Cluster API would remove another machine first, or could do so"
     for turn in plan(poll):
         if not any(is_named_retry(poll, turn.pool, removal) for removal in turn.removals):
             continue
         if not poll.parameters.covers(turn.pool.scope):
-            why = f"{turn.pool} is not in this run's scope"
+            reason = f"{turn.pool} is not in this run's scope"
         elif waits_for_control_plane(poll.snapshot, turn.pool):
-            why = "Cluster API creates no successor until the control plane has its new version"
+            reason = "Cluster API creates no successor until the control plane has its new version"
         else:
             return None
     named = few(record.successor for record in records)
-    return Finding("retry", f"{named} cannot be retried: {why}", remedies=retry_runs(poll, records))
+    return Finding("retry", f"{named} cannot be retried: {reason}", remedies=retry_runs(poll, records))
 
 
 def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]:
     """Ask for a new run if this one waits for a repair that it may not permit: by its scope, or after a commit."""
-    hold = (first.hold and first.hold.rule) if first else "replacement"  # a run ends only once all are closed
-    shared = poll.parameters.budget_scope is BudgetScope.CLUSTER
-    for turn in (each for each in plan(poll) if each.hold and each.hold.rule in ("scope", "new-run")):
-        for removal in (each for each in turn.removals if each.machines and goes_first(poll, turn.pool, each)):
-            retry = hold == "replacement" and is_retry(poll, removal)
-            if retry or (hold == "budget" and shared) or (first and first.waits and first.waits[0].urgent):
+    for turn in plan(poll):
+        if not turn.hold or turn.hold.rule not in ("scope", "new-run"):
+            continue
+        for removal in turn.removals:
+            if removal.machines and goes_first(poll, turn.pool, removal) and _waits_for_repair(poll, first, removal):
                 run = new_run(commands.submit(poll, scope=Scope.ALL))
                 yield Finding("new-run", f"{removal} must be replaced first", turn.pool.reference, remedies=(run,))
+
+
+def _waits_for_repair(poll: Poll, first: Turn | None, repair: Removal) -> bool:
+    """Return whether the run waits for this repair. `first` is its next pool, or None if it has finished them all."""
+    if first is None:
+        return is_retry(poll, repair)  # a run ends only once all replacements are closed
+    if first.waits and first.waits[0].urgent:
+        return True
+    rule = first.hold.rule if first.hold else None
+    if rule == "replacement":
+        return is_retry(poll, repair)
+    return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER

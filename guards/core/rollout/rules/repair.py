@@ -40,16 +40,16 @@ def outages(poll: Poll) -> Iterator[Finding]:
     if members.unexplained_slots > 1:
         text = f"control-plane: {members.missing} of {members.slots} members are down, and a repair run allows one"
         yield Finding("quorum", with_causes(text, members.not_ready), gist=text)
-    failed = [m for m in living(others(poll.snapshot)) if _has_failed(poll, m)]
-    removed = [m for m in unpermitted(poll.snapshot) if not is_empty(poll, m)]
-    if new := [m for m in (*failed, *removed) if m.uid not in damage(poll)]:
+    failed = [machine for machine in living(others(poll.snapshot)) if _has_failed(poll, machine)]
+    removed = [machine for machine in unpermitted(poll.snapshot) if not is_empty(poll, machine)]
+    if new := [machine for machine in (*failed, *removed) if machine.uid not in damage(poll)]:
         text = f"{names(new)} became unavailable during the repair run"
         yield Finding("repair", with_causes(text, new), gist=text)
 
 
 def _has_failed(poll: Poll, machine: Machine) -> bool:
-    seen = poll.run_state.milestones.get(machine.uid)
-    has_started = (seen is not None and seen.was_ready) or not may_be_starting(machine, poll)
+    milestone = poll.run_state.milestones.get(machine.uid)
+    has_started = (milestone is not None and milestone.was_ready) or not may_be_starting(machine, poll)
     return has_started and is_down(machine, poll) and not (is_ready(machine) or is_empty(poll, machine))
 
 
@@ -76,7 +76,7 @@ def needs_an_operator(poll: Poll) -> Finding | None:
     """Return why the repair run can do nothing more by itself, or None. It first completes the current machine."""
     if wanted(poll, Scope.WORKERS) or counted(poll):
         return None
-    if deadlock := next((each for each in poll.run_state.waits if each.rule == "deadlock"), None):
+    if deadlock := next((wait for wait in poll.run_state.waits if wait.rule == "deadlock"), None):
         return _with_remedies(poll, Finding(deadlock.rule, deadlock.reason))
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
     if any(_will_move(poll, turn) for turn in turns):
@@ -85,31 +85,33 @@ def needs_an_operator(poll: Poll) -> Finding | None:
         return _with_remedies(poll, deletion)
     if _is_busy(poll):
         return None
-    stuck = (each for turn in turns for each in _stuck(poll, turn))
-    closing = (
-        w.finding for each in open_replacements(poll) for w in closing_waits_of(poll, each) if _is_hopeless(poll, w)
-    )
-    cause = next(stuck, None) or next(closing, None)
-    return cause and _with_remedies(poll, cause)
+    cause = next(_lasting_obstacles(poll, turns), None)
+    return _with_remedies(poll, cause) if cause else None
 
 
 def _is_busy(poll: Poll) -> bool:
-    snapshot = poll.snapshot
-    short = (p for p in snapshot.pools if len(snapshot.machines_in(p)) + blocked_replicas(poll, p) < p.replicas)
-    hooks = has_running_hooks(poll) or any(is_due(poll, each) for each in open_replacements(poll))
-    return bool(in_flight(poll)) or any(short) or hooks
+    for pool in poll.snapshot.pools:
+        if len(poll.snapshot.machines_in(pool)) + blocked_replicas(poll, pool) < pool.replicas:
+            return True
+    if has_running_hooks(poll) or any(is_due(poll, record) for record in open_replacements(poll)):
+        return True
+    return bool(in_flight(poll))
 
 
 def _will_move(poll: Poll, turn: Turn) -> bool:
     if turn.waits:
-        return not any(_is_hopeless(poll, each) for each in turn.waits)
+        return not any(_is_hopeless(poll, wait) for wait in turn.waits)
     return turn.hold is not None and turn.hold.rule == "repair-after"
 
 
-def _stuck(poll: Poll, turn: Turn) -> Iterator[Finding]:
-    yield from (each.finding for each in turn.waits if _is_hopeless(poll, each))
-    if turn.hold and not turn.waits and _ends_the_run(turn.hold):
-        yield replace(turn.hold, subject=turn.pool.reference)
+def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
+    """Yield what waiting will not end: first for the pending removals, then for the open replacements."""
+    for turn in turns:
+        yield from (wait.finding for wait in turn.waits if _is_hopeless(poll, wait))
+        if turn.hold and not turn.waits and _ends_the_run(turn.hold):
+            yield replace(turn.hold, subject=turn.pool.reference)
+    for record in open_replacements(poll):
+        yield from (wait.finding for wait in closing_waits_of(poll, record) if _is_hopeless(poll, wait))
 
 
 def _is_hopeless(poll: Poll, wait: Wait) -> bool:
@@ -119,8 +121,8 @@ def _is_hopeless(poll: Poll, wait: Wait) -> bool:
     """
     if wait.rule == "workload":
         return False  # a repair run does not wait for it
-    arrivals = (each.available_at for each in open_replacements(poll) if each.available_at)
-    rebuilding = any(age(at, poll) < poll.parameters.repair_after for at in arrivals)
+    arrivals = (record.available_at for record in open_replacements(poll) if record.available_at)
+    rebuilding = any(age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
     if is_failing(wait):
         return bool(down_with_data(poll)) and not rebuilding
     return wait.urgent
@@ -128,25 +130,25 @@ def _is_hopeless(poll: Poll, wait: Wait) -> bool:
 
 def _with_remedies(poll: Poll, cause: Finding) -> Finding:
     """Add the ways out, except that of merely repeating this run."""
-    again = commands.submit_named(poll)
-    loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-    repeat = replace(rerun(again, "repeat the repair run once the cause is fixed"), loss=loss)
-    ways = (each for each in remedies(poll) if each.commands != (again,) or each.first)
-    own = tuple(each for each in cause.remedies if not each.only_starts_a_run or traits(cause.rule).ends_run)
-    later = () if _ends_the_run(cause) else (repeat,)
-    return replace(cause, remedies=(*ways, *own, *later))
+    same_run = commands.submit_named(poll)
+    offered = [remedy for remedy in remedies(poll) if remedy.commands != (same_run,) or remedy.first]
+    offered += [remedy for remedy in cause.remedies if not remedy.only_starts_a_run or traits(cause.rule).ends_run]
+    if not _ends_the_run(cause):
+        loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
+        offered.append(replace(rerun(same_run, "repeat the repair run once the cause is fixed"), loss=loss))
+    return replace(cause, remedies=tuple(offered))
 
 
 def what_comes_next(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
-    down = [m for m in living(others(poll.snapshot)) if m.uid in damage(poll)]
-    covered = all(poll.parameters.covers(m.scope) for m in down)
-    why = "no removal is pending" if covered else "no removal is pending in the scope of this run"
-    state = f"{are(down)} still down, and {why}" if down else "nothing is left to repair"
+    down = [machine for machine in living(others(poll.snapshot)) if machine.uid in damage(poll)]
+    covered = all(poll.parameters.covers(machine.scope) for machine in down)
+    reason = "no removal is pending" if covered else "no removal is pending in the scope of this run"
+    state = f"{are(down)} still down, and {reason}" if down else "nothing is left to repair"
     ordinary = next_run(poll)
-    ways: tuple[Remedy, ...] = remedies(poll) if down else ()
+    offered: tuple[Remedy, ...] = remedies(poll) if down else ()
     if plan(ordinary) and not is_over_budget(poll):
         # A repair run that found nothing to do has not acknowledged an earlier failure.
         submit = commands.submit(ordinary, acknowledge=bool(down))
-        ways += (new_run(submit, text="continue the rollout"),)
-    return Finding("repair", state, remedies=ways)
+        offered += (new_run(submit, text="continue the rollout"),)
+    return Finding("repair", state, remedies=offered)

@@ -37,23 +37,29 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
 def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     if _cannot_have_grown(poll, pool, lease_state):
         return False
-    shortfall, last = _shortfall(poll, pool), _last_seen(pool, lease_state)
+    shortfall = _shortfall(poll, pool)
+    last = _pin_of_last_run(pool, lease_state)
     available = pool.replicas - shortfall
     if last and pool.generation == last.generation + 1 and pool.replicas > last.replicas:
         return available >= filled(last)
     if _has_yet_to_start(poll, pool):
         return True
     was_complete = last is not None and filled(last) >= pool.replicas
-    never_resized = any(each.generation == 1 and each.replicas == pool.replicas for each in pool.sets)
+    never_resized = any(
+        machine_set.generation == 1 and machine_set.replicas == pool.replicas for machine_set in pool.sets
+    )
     # A rollout takes one machine of a pool at a time, and a failed one leaves few of them available.
     return 1 < shortfall < available and not (was_complete or never_resized)
 
 
 def _cannot_have_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
-    machines, last = _machines(poll, pool), _last_seen(pool, lease_state)
-    living = [m for m in machines if m.deleting_since is None]
-    if len(living) < min(len(machines), pool.replicas) or not all(is_available(m) or is_young(m, poll) for m in living):
-        return True
+    machines = _machines(poll, pool)
+    last = _pin_of_last_run(pool, lease_state)
+    living = [machine for machine in machines if machine.deleting_since is None]
+    if len(living) < min(len(machines), pool.replicas):
+        return True  # a machine that the pool needs is being deleted
+    if not all(is_available(machine) or is_young(machine, poll) for machine in living):
+        return True  # an old machine is down
     if pool.scope is Scope.CONTROL_PLANE and pool.generation > 1 and not any(map(is_available, machines)):
         return True  # only a new cluster's control plane grows from zero
     return last is not None and last.generation == pool.generation and not last.unfilled
@@ -69,10 +75,10 @@ def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
         return False
     if pool.scope is Scope.CONTROL_PLANE:
         return pool.etcd_healthy
-    return bool(pool.sets) and sum(each.replicas for each in pool.sets) == len(machines)
+    return bool(pool.sets) and sum(machine_set.replicas for machine_set in pool.sets) == len(machines)
 
 
-def _last_seen(pool: Pool, lease_state: LeaseState) -> Pin | None:
+def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> Pin | None:
     return lease_state.progress.pinned.get(pool.uid) if lease_state.progress else None
 
 

@@ -11,7 +11,8 @@ from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.remedies import Remedy, Risk, safe
 
-MAX_SURGE, MAX_UNAVAILABLE = ("rollingUpdate", "maxSurge"), ("rollingUpdate", "maxUnavailable")
+MAX_SURGE = ("rollingUpdate", "maxSurge")
+MAX_UNAVAILABLE = ("rollingUpdate", "maxUnavailable")
 _NO_SURGE = safe("set maxSurge to 0 in git")
 
 
@@ -30,17 +31,16 @@ def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -
     return int(value) if re.fullmatch(r"\d{1,5}", value) else None
 
 
-def _seen(value: int | str | None, default: int) -> str:
+def _describe_value(value: int | str | None, default: int) -> str:
     return f"absent (means {default})" if value is None else repr(value)
 
 
-def _resolved(machines: int | None, pool: Pool) -> str:
+def _describe_count(machines: int | None, pool: Pool) -> str:
     return ", neither a number nor a percentage" if machines is None else f" = {machines} of {pool.replicas}"
 
 
 def strategy_of(pool: Pool) -> Iterator[Finding]:
-    """Yield a finding for each setting of the pool's rollout strategy that is unsuitable for a cluster without a spare
-    machine.
+    """Yield a finding for each setting of the pool's strategy that does not suit a cluster without a spare machine.
 
     The strategy must replace one machine at a time, and delete the old machine before it creates the new one.
     """
@@ -65,7 +65,7 @@ def _control_plane_strategy(pool: Pool) -> Iterator[Finding]:
     if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):  # no value suits a single machine
         yield Finding(
             "max-surge",
-            f"maxSurge is {_seen(surge, 1)}, must be 0 (there is no spare machine)",
+            f"maxSurge is {_describe_value(surge, 1)}, must be 0 (there is no spare machine)",
             pool.reference,
             MAX_SURGE,
             (_NO_SURGE,),
@@ -80,7 +80,7 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
     if surge != 0:
         yield Finding(
             "max-surge",
-            f"maxSurge is {_seen(pool.strategy.max_surge, 1)}{_resolved(surge, pool)}, "
+            f"maxSurge is {_describe_value(pool.strategy.max_surge, 1)}{_describe_count(surge, pool)}, "
             "must be 0 (there is no spare machine)",
             pool.reference,
             MAX_SURGE,
@@ -89,7 +89,8 @@ def _workers_strategy(pool: Pool) -> Iterator[Finding]:
     if unavailable != 1:
         yield Finding(
             "max-unavailable",
-            f"maxUnavailable is {_seen(pool.strategy.max_unavailable, 0)}{_resolved(unavailable, pool)}, must be 1",
+            f"maxUnavailable is {_describe_value(pool.strategy.max_unavailable, 0)}"
+            f"{_describe_count(unavailable, pool)}, must be 1",
             pool.reference,
             MAX_UNAVAILABLE,
             (safe("set maxUnavailable to 1 in git"),),
@@ -102,13 +103,13 @@ def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
     A single machine cannot be replaced without a spare server. With two, etcd tolerates no failure, so two are accepted
     only if `allow_two` is set.
     """
-    what = f"replicas is {pool.replicas}, must be 3 or more"
+    problem = f"replicas is {pool.replicas}, must be 3 or more"
     if pool.replicas < 2:
-        text = f"{what}: a single machine needs a spare to be replaced"
+        text = f"{problem}: a single machine needs a spare to be replaced"
         workers = safe("to roll out only the workers, submit with --scope workers")
         yield Finding("control-plane-size", text, pool.reference, remedies=(workers,))
     elif pool.replicas == 2 and not allow_two:
-        text = f"{what}: etcd cannot tolerate a failure during the rollout"
+        text = f"{problem}: etcd cannot tolerate a failure during the rollout"
         allow = Remedy("submit with --allow-two-control-planes if you accept that", loss=Risk.QUORUM)
         yield Finding(
             "control-plane-size", text, pool.reference, remedies=(safe("scale the control plane to 3"), allow)

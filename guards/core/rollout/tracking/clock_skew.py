@@ -31,34 +31,39 @@ BOOTS_KEPT = 8
 
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
-    run_state, ahead = poll.run_state, poll.snapshot.server_ahead
-    jump = _since_earlier_pod(poll) if run_state.server_ahead is None else ahead - run_state.server_ahead
+    run_state = poll.run_state
+    ahead = poll.snapshot.server_ahead
+    jump = _jump_since_earlier_pod(poll) if run_state.server_ahead is None else ahead - run_state.server_ahead
     if abs(jump) > LARGEST_SKEW:
-        return _jumped(poll, jump)
+        return _record_jump(poll, jump)
     if run_state.server_ahead is None:
         return _at_first_poll(poll)
     if run_state.jumping_since is None:
         return run_state
     calm = longer(run_state.calm, poll.now)
-    over = calm.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
-    return replace(run_state, calm=calm, jumping_since=None if over else run_state.jumping_since)
+    is_stable_again = calm.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
+    return replace(run_state, calm=calm, jumping_since=None if is_stable_again else run_state.jumping_since)
 
 
-def _own_boot(poll: Poll) -> dict[str, datetime]:
+def _boot_of_this_host(poll: Poll) -> dict[str, datetime]:
     boot = poll.snapshot.boot
     return {boot.id: boot.at + poll.snapshot.server_ahead} if boot else {}
 
 
-def _since_earlier_pod(poll: Poll) -> timedelta:
+def _jump_since_earlier_pod(poll: Poll) -> timedelta:
     """Return how far the clock has jumped since a pod last ran on this host. Zero if none has."""
-    known = poll.run_state.clock.boots
-    return next((at - known[each] for each, at in _own_boot(poll).items() if each in known), timedelta(0))
+    recorded = poll.run_state.clock.boots
+    for boot_id, booted_at in _boot_of_this_host(poll).items():
+        if boot_id in recorded:
+            return booted_at - recorded[boot_id]
+    return timedelta(0)
 
 
-def _jumped(poll: Poll, jump: timedelta) -> RunState:
-    run_state, snapshot = poll.run_state, poll.snapshot
+def _record_jump(poll: Poll, jump: timedelta) -> RunState:
+    run_state = poll.run_state
+    snapshot = poll.snapshot
     earlier = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
-    clock = ClockRecord(_own_boot(poll), snapshot.server_time, max(earlier - jump, timedelta(0)))
+    clock = ClockRecord(_boot_of_this_host(poll), snapshot.server_time, max(earlier - jump, timedelta(0)))
     since = run_state.jumping_since or poll.now
     return replace(
         run_state, server_ahead=snapshot.server_ahead, ages_since=poll.now, jumping_since=since, calm=None, clock=clock
@@ -67,10 +72,12 @@ def _jumped(poll: Poll, jump: timedelta) -> RunState:
 
 def _at_first_poll(poll: Poll) -> RunState:
     """Take this pod's baselines, and keep counting ages from a jump that an earlier pod or run has seen."""
-    run_state, ahead, own = poll.run_state, poll.snapshot.server_ahead, _own_boot(poll)
-    others = [entry for entry in run_state.clock.boots.items() if entry[0] not in own]
-    clock = replace(run_state.clock, boots=dict([*others, *own.items()][-BOOTS_KEPT:]))
-    inherited = clock.jumped_at and min(clock.jumped_at - ahead, poll.now)
+    run_state = poll.run_state
+    ahead = poll.snapshot.server_ahead
+    this_boot = _boot_of_this_host(poll)
+    other_boots = [entry for entry in run_state.clock.boots.items() if entry[0] not in this_boot]
+    clock = replace(run_state.clock, boots=dict([*other_boots, *this_boot.items()][-BOOTS_KEPT:]))
+    inherited = min(clock.jumped_at - ahead, poll.now) if clock.jumped_at else None
     ages_since = max(filter(None, (run_state.ages_since, inherited)), default=None)
     return replace(run_state, server_ahead=ahead, ages_since=ages_since, clock=clock)
 
@@ -78,16 +85,17 @@ def _at_first_poll(poll: Poll) -> RunState:
 def dated_ahead(poll: Poll) -> list[Machine]:
     """Return the machines whose Ready condition is dated in the future, so that no timer of theirs runs yet."""
     latest = poll.snapshot.server_time + LARGEST_SKEW
-    return [m for m in poll.snapshot.machines if (m.ready_since or m.created_at) > latest]
+    return [machine for machine in poll.snapshot.machines if (machine.ready_since or machine.created_at) > latest]
 
 
 def is_catching_up(poll: Poll, within: timedelta) -> bool:
     """Return whether all machines are Ready, but a step back has stopped their timers during the last `within`."""
-    clock, earliest = poll.run_state.clock, poll.snapshot.server_time - within
+    clock = poll.run_state.clock
+    earliest = poll.snapshot.server_time - within
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
         return False
-    dates = (m.ready_since or m.created_at for m in poll.snapshot.machines)
-    return any(max(clock.jumped_at, earliest) < at <= clock.jumped_at + clock.set_back for at in dates)
+    dates = (machine.ready_since or machine.created_at for machine in poll.snapshot.machines)
+    return any(max(clock.jumped_at, earliest) < date <= clock.jumped_at + clock.set_back for date in dates)
 
 
 def jumps_for_too_long(poll: Poll) -> bool:

@@ -6,7 +6,7 @@ from itertools import chain
 
 from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.machines.damage import in_flight
-from guards.core.gate.machines.order import pools_in_order
+from guards.core.gate.machines.order import living, pools_in_order
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool, Ready, Snapshot
 from guards.core.poll import AFTER_UPDATE, Poll, has_settled, is_available, is_settling, seen_available
@@ -25,12 +25,12 @@ REASONS_LIMIT = 640
 
 def outdated(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
     """Return the pool's outdated machines that are not deleting yet."""
-    return tuple(m for m in snapshot.machines_in(pool) if m.outdated and m.deleting_since is None)
+    return tuple(machine for machine in living(snapshot.machines_in(pool)) if machine.outdated)
 
 
 def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    changing = any(m.updating for m in snapshot.machines_in(pool))
+    changing = any(machine.updating for machine in snapshot.machines_in(pool))
     return bool(pool.unfinished or pool.unknown or changing or outdated(snapshot, pool))
 
 
@@ -41,18 +41,19 @@ def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
 
 
 def unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
-    """Return the reasons why the rollout of `scopes` (control plane, workers or both) is unfinished. Empty if it is
-    finished.
+    """Return the reasons why the rollout of `scopes` is unfinished. Empty if it is finished.
 
     A scope that has no pools always counts as unfinished. `order` has the pools in the order of their turns.
     """
     scopes = tuple(scopes)
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_of(scope)]
-    causes = snapshot.once(_all_pools)
+    causes = snapshot.once(_reasons_by_pool)
     pools = [pool for pool in order or snapshot.pools if pool.scope in scopes and causes[pool.scope, pool.name]]
     for pool in _stuck_first(snapshot, pools):
-        blocked = [f"blocked: {cause}"] if (cause := blocker(snapshot, pool)) else []
-        reasons.append(f"{pool}: {', '.join([*causes[pool.scope, pool.name], *blocked])}")
+        details = list(causes[pool.scope, pool.name])
+        if cause := blocker(snapshot, pool):
+            details.append(f"blocked: {cause}")
+        reasons.append(f"{pool}: {', '.join(details)}")
     return reasons
 
 
@@ -62,10 +63,12 @@ def _stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
     Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
     """
     available = seen_available(snapshot)
-    under_way, queued = [], []
+    under_way = []
+    queued = []
     for pool in pools:
         machines = snapshot.machines_in(pool)
-        if len(machines) < pool.replicas or not all(m.uid in available and has_settled(m) for m in machines):
+        all_available = all(machine.uid in available and has_settled(machine) for machine in machines)
+        if len(machines) < pool.replicas or not all_available:
             under_way.append(pool)
         else:
             queued.append(pool)
@@ -74,7 +77,8 @@ def _stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
 
 
 def _last_change(snapshot: Snapshot, pool: Pool) -> datetime:
-    changes = (m.deleting_since or m.ready_since or m.created_at for m in snapshot.machines_in(pool))
+    machines = snapshot.machines_in(pool)
+    changes = [machine.deleting_since or machine.ready_since or machine.created_at for machine in machines]
     return max(changes, default=snapshot.server_time)
 
 
@@ -91,24 +95,26 @@ def work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
         parked = {pool.uid for pool in poll.parked}
         order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in parked)
         return of_the_first_pools(unfinished(poll.snapshot, scopes, order))
-    snapshot, moving = poll.snapshot, in_flight(poll)
+    snapshot = poll.snapshot
+    moving = in_flight(poll)
     queued = {turn.pool.uid for turn in plan(poll)}
     reasons = []
     for pool in _stuck_first(snapshot, chain.from_iterable(map(snapshot.pools_of, scopes))):
         machines = snapshot.machines_in(pool)
         short = len(machines) + blocked_replicas(poll, pool) < pool.replicas
-        if pool.uid in queued or short or any(m in machines for m in moving):
-            reasons.append(f"{pool}: {', '.join(snapshot.once(_all_pools)[pool.scope, pool.name]) or 'stability'}")
+        if pool.uid in queued or short or any(machine in machines for machine in moving):
+            details = snapshot.once(_reasons_by_pool)[pool.scope, pool.name]
+            reasons.append(f"{pool}: {', '.join(details) or 'stability'}")
     return reasons
 
 
-def _rolled(poll: Poll) -> Iterator[str]:
+def _finished_scopes(poll: Poll) -> Iterator[str]:
     """Yield the scopes whose machines are all confirmed up to date and available."""
     if not is_unreachable(poll.snapshot):
         yield from (scope for scope in poll.scopes if not work_left(poll, (scope,)))
 
 
-ROLLED = Sustained("done", _rolled, looks=3, period=timedelta(seconds=30))
+ROLLED = Sustained("done", _finished_scopes, looks=3, period=timedelta(seconds=30))
 """The condition for completing the control plane or the workers: all their machines are up to date and available.
 
 It must hold for several polls in a row. Machine conditions can flap, and controllers report before they have finished.
@@ -116,8 +122,7 @@ It must hold for several polls in a row. Machine conditions can flap, and contro
 
 
 def done_since(poll: Poll, scope: Scope) -> datetime | None:
-    """Return the time since which all machines of `scope` (the control plane or the workers) have been up to date and
-    available.
+    """Return since when all machines of `scope` have been up to date and available.
 
     None if they are not, or if that state is too recent to be confirmed.
     """
@@ -126,7 +131,7 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
     return ROLLED.since(poll, scope, AFTER_UPDATE if scope in poll.run_state.updated else None)
 
 
-def _all_pools(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
+def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
     return {(pool.scope, pool.name): _why_unfinished(snapshot, pool) for pool in snapshot.pools}
 
 
@@ -143,7 +148,7 @@ def _why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     if len(machines) != pool.replicas:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
     if to_replace := outdated(snapshot, pool):
-        reasons.append(_counted("outdated", [machine.name for machine in to_replace]))
+        reasons.append(_count_and_list("outdated", [machine.name for machine in to_replace]))
     if not has_unavailable:  # otherwise those machines already explain the wait
         reasons += pool.held_up
     if pending_change := awaits_topology(snapshot, pool):
@@ -159,9 +164,9 @@ def _describe_unavailable(machines: list[Machine]) -> list[str]:
     down = [machine for machine in machines if machine.deleting_since is None and not is_available(machine)]
     descriptions = []
     if deleting:
-        descriptions.append(_counted("deleting", _with_reasons(deleting)))
+        descriptions.append(_count_and_list("deleting", _with_reasons(deleting)))
     if down:
-        descriptions.append(_counted("not Ready", _with_reasons(down)))
+        descriptions.append(_count_and_list("not Ready", _with_reasons(down)))
     return descriptions
 
 
@@ -172,19 +177,19 @@ def blocker(snapshot: Snapshot, pool: Pool) -> str:
     the delay.
     """
     machines = snapshot.machines_in(pool)
-    if not pool.blocked or not snapshot.once(_all_pools)[pool.scope, pool.name]:
+    if not pool.blocked or not snapshot.once(_reasons_by_pool)[pool.scope, pool.name]:
         return ""
     return pool.blocked if len(machines) < pool.replicas or all(map(is_available, machines)) else ""
 
 
-def _counted(what: str, machines: list[str]) -> str:
+def _count_and_list(state: str, machines: list[str]) -> str:
     """Format a counted list of machines, such as `5 outdated (a, b, c, d and 1 more)`."""
-    return f"{len(machines)} {what} ({few(machines, NAMED)})"
+    return f"{len(machines)} {state} ({few(machines, NAMED)})"
 
 
 def _with_reasons(machines: list[Machine]) -> list[str]:
     share = REASONS_LIMIT // min(len(machines), NAMED)
-    return [f"{m.name}: {printable(waits_for(m), share)}".removesuffix(": ") for m in machines]
+    return [f"{machine.name}: {printable(waits_for(machine), share)}".removesuffix(": ") for machine in machines]
 
 
 def waits_for(machine: Machine) -> str:
@@ -213,11 +218,10 @@ def waits_for(machine: Machine) -> str:
 
 def newest_transition(snapshot: Snapshot, scopes: Iterable[Scope]) -> datetime | None:
     """Return the latest time at which a machine of the scopes was created or its Ready condition changed."""
-    instants = [
-        instant
-        for scope in scopes
-        for machine in snapshot.machines_of(scope)
-        for instant in (machine.created_at, machine.ready_since)
-        if instant is not None
-    ]
+    instants = []
+    for scope in scopes:
+        for machine in snapshot.machines_of(scope):
+            instants.append(machine.created_at)
+            if machine.ready_since is not None:
+                instants.append(machine.ready_since)
     return max(instants, default=None)

@@ -15,6 +15,7 @@ from datetime import timedelta
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll, is_available, is_hidden, is_ready, is_young, may_serve, others, seen_available
 from guards.core.run_state import RunState, longer
+from guards.parameters import SCOPES
 
 KEPT_LIMIT = timedelta(seconds=60)
 """How long a machine keeps its last known Ready value once its Ready condition is out of date.
@@ -31,8 +32,7 @@ OUTAGE_LIMIT = timedelta(minutes=10)
 
 
 def counts_as_ready(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine counts as Ready for the unavailability budget. Only the budget rules G2 and G5 use
-    this.
+    """Return whether the machine counts as Ready for the unavailability budget (rules G2 and G5).
 
     A machine whose status is stale keeps its last Ready value for one minute (KEPT_LIMIT). A machine that is annotated
     for an in-place update counts as not Ready, even if its Ready condition is still True.
@@ -41,12 +41,13 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
         return False
     if machine.unread or not machine.stale:
         return machine.ready is Ready.TRUE and not machine.unread
-    run_state, now = poll.run_state, poll.now
-    last = run_state.seen.get(machine.uid, _at_a_first_look(machine, run_state))
-    return last and now - run_state.stale_since.get(machine.uid, now) <= KEPT_LIMIT
+    run_state = poll.run_state
+    now = poll.now
+    was_ready = run_state.seen.get(machine.uid, _is_assumed_ready(machine, run_state))
+    return was_ready and now - run_state.stale_since.get(machine.uid, now) <= KEPT_LIMIT
 
 
-def _at_a_first_look(machine: Machine, run_state: RunState) -> bool:
+def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
     """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
 
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
@@ -81,8 +82,7 @@ def explained_by_outage(machine: Machine, run_state: RunState) -> bool:
 
 
 def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
-    """Return whether this new control-plane machine was still starting when the workload cluster became unreachable,
-    and its status has not been updated since.
+    """Return whether this new control-plane machine was starting when the outage began, and has no newer status.
 
     This applies only to the one machine that may be not Ready while the next old machine is being deleted (rule G3).
     """
@@ -90,8 +90,9 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
         return False
     if run_state.handover.inferred:
         return is_hidden(machine) or machine.uid not in run_state.was_ready
-    reported, good = machine.ready_since, run_state.good_at
-    return is_hidden(machine) or (reported is not None and good is not None and reported <= good)
+    reported_at = machine.ready_since
+    reachable_at = run_state.good_at
+    return is_hidden(machine) or (reported_at is not None and reachable_at is not None and reported_at <= reachable_at)
 
 
 def counts_as_down(machine: Machine, poll: Poll) -> bool:
@@ -115,15 +116,15 @@ def _was_available(machine: Machine, run_state: RunState) -> bool:
 
 
 def _was_starting(machine: Machine, run_state: RunState) -> bool:
-    """Return whether the workload cluster's API just recovered from an outage that began while this new machine was
-    starting.
+    """Return whether the workload API has just recovered from an outage that began while this machine was starting.
 
     The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
     another.
     """
-    way = run_state.milestones.get(machine.uid)
-    known = run_state.good_at is not None and machine.created_at <= run_state.good_at
-    return run_state.sight is not None and known and not machine.outdated and way is not None and not way.was_ready
+    milestone = run_state.milestones.get(machine.uid)
+    is_starting = not machine.outdated and milestone is not None and not milestone.was_ready
+    existed_before = run_state.good_at is not None and machine.created_at <= run_state.good_at
+    return run_state.sight is not None and existed_before and is_starting
 
 
 def is_unreachable(snapshot: Snapshot) -> bool:
@@ -137,14 +138,18 @@ def is_unreachable(snapshot: Snapshot) -> bool:
 def _is_unreachable(snapshot: Snapshot) -> bool:
     if snapshot.cluster.remote_connection is Ready.FALSE:
         return True
-    with_node = [m for m in snapshot.machines if m.node and m.deleting_since is None]
-    return any(m.unread for m in snapshot.machines) or (bool(with_node) and all(m.connection_down for m in with_node))
+    with_node = [machine for machine in snapshot.machines if machine.node and machine.deleting_since is None]
+    all_disconnected = bool(with_node) and all(machine.connection_down for machine in with_node)
+    return all_disconnected or any(machine.unread for machine in snapshot.machines)
 
 
 def note_stale(poll: Poll) -> RunState:
     """Record since when each machine's status has been stale."""
-    known, stale = poll.run_state.stale_since, (m for m in others(poll.snapshot) if m.stale)
-    return replace(poll.run_state, stale_since={m.uid: known.get(m.uid, poll.now) for m in stale})
+    stale_since = {}
+    for machine in others(poll.snapshot):
+        if machine.stale:
+            stale_since[machine.uid] = poll.run_state.stale_since.get(machine.uid, poll.now)
+    return replace(poll.run_state, stale_since=stale_since)
 
 
 def note_outage(poll: Poll) -> RunState:
@@ -152,14 +157,15 @@ def note_outage(poll: Poll) -> RunState:
 
     An outage ends only once the cluster has been reachable without interruption for a minute (`SIGHT_PERIOD`).
     """
-    run_state, now = poll.run_state, poll.now
+    run_state = poll.run_state
+    now = poll.now
     if is_unreachable(poll.snapshot):
         return replace(run_state, outage_since=run_state.outage_since or now, sight=None)
     if run_state.outage_since is None:
         return run_state
     sight = longer(run_state.sight, now)
-    over = now - sight.since >= SIGHT_PERIOD
-    return replace(run_state, outage_since=None if over else run_state.outage_since, sight=sight)
+    is_over = now - sight.since >= SIGHT_PERIOD
+    return replace(run_state, outage_since=None if is_over else run_state.outage_since, sight=sight)
 
 
 def note_seen(poll: Poll) -> RunState:
@@ -167,17 +173,19 @@ def note_seen(poll: Poll) -> RunState:
 
     Call this after `note_outage`, which records whether the workload cluster is reachable.
     """
-    run_state, rest = poll.run_state, others(poll.snapshot)
-    ours = [m for m in rest if poll.parameters.covers(m.scope) or poll.snapshot.pools_of(m.scope)]
+    run_state = poll.run_state
+    unconfirmed = others(poll.snapshot)
+    scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_of(scope)]
+    watched = [machine for machine in unconfirmed if machine.scope in scopes]
     return replace(
         run_state,
-        seen=dict.fromkeys(seen_available(poll.snapshot), True) | dict(_seen(rest, poll)),
-        unavailable=frozenset(m.uid for m in ours if not _is_or_was_available(m, poll)),
+        seen=dict.fromkeys(seen_available(poll.snapshot), True) | dict(_last_known_readiness(unconfirmed, poll)),
+        unavailable=frozenset(machine.uid for machine in watched if not _is_or_was_available(machine, poll)),
         good_at=poll.snapshot.server_time if run_state.outage_since is None else run_state.good_at,
     )
 
 
-def _seen(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
+def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
     """Yield each machine's UID and last known Ready value.
 
     If a machine's status stays out of date while the workload cluster is reachable, the value becomes False. A later
@@ -200,8 +208,9 @@ def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
 
     This can be true only at the first poll after a step's pod starts.
     """
-    run_state, way = poll.run_state, poll.run_state.milestones.get(machine.uid)
-    starting = bool(machine.node) and is_young(machine, poll) and not (way and way.was_ready)
+    run_state = poll.run_state
+    milestone = poll.run_state.milestones.get(machine.uid)
+    starting = bool(machine.node) and is_young(machine, poll) and not (milestone and milestone.was_ready)
     return starting and run_state.looked_at is None and not run_state.forgetful
 
 

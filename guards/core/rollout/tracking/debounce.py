@@ -26,30 +26,26 @@ class Sustained:
     looks: int
     period: timedelta
     in_every_step: bool = False
-    """Whether both the `control-plane` and `workers` steps poll faster while the condition is true but has not lasted
-    long enough to count.
+    """Whether every step polls faster while the condition is being confirmed.
 
     If False, only the step that supervises the affected machines does so.
     """
 
-    def since(self, poll: Poll, of: str, period: timedelta | None = None) -> datetime | None:
-        """Return when this condition, such as a budget violation, became true. None if it has not lasted long enough to
-        count.
+    def since(self, poll: Poll, group: str, period: timedelta | None = None) -> datetime | None:
+        """Return when this condition became true for the group. None if it has not lasted long enough to count.
 
-        `of` names the group of machines that the condition is about, such as the control plane or the workers. `period`
-        overrides how long it must last.
+        `period` overrides how long it must last.
         """
-        streak = poll.run_state.sustained.get((self.name, of))
+        streak = poll.run_state.sustained.get((self.name, group))
         return streak.since if streak and streak.lasted(poll.now, self.looks, period or self.period) else None
 
     def is_awaited(self, poll: Poll, scope: Scope) -> bool:
-        """Return whether this condition, such as a budget violation, is true now but has not lasted long enough to
-        count.
+        """Return whether this condition is true now, but has not lasted long enough to count.
 
-        It counts after a minimum number of polls and a minimum time. Only the machines of `scope` (control plane or
-        workers) are examined, unless the condition applies to both (`in_every_step`).
+        Only the machines of `scope` are examined, unless `in_every_step` is set.
         """
-        begun = [
-            of for name, of in poll.run_state.sustained if name == self.name and (self.in_every_step or of == scope)
-        ]
-        return any(self.since(poll, of) is None for of in begun)
+        for name, group in poll.run_state.sustained:
+            is_relevant = name == self.name and (self.in_every_step or group == scope)
+            if is_relevant and self.since(poll, group) is None:
+                return True
+        return False

@@ -8,6 +8,7 @@ which ones are tolerated.
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.machines.order import living
 from guards.core.model import Machine
 from guards.core.poll import Poll, age, is_ready
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_unreachable
@@ -16,52 +17,62 @@ from guards.parameters import Scope
 
 
 def note_handover(poll: Poll) -> RunState:
-    """Return the run state, updated to record a new control-plane machine that is still starting while the next old one
-    is being deleted.
-
-    While this overlap lasts, both machines may be down without violating the budget (rule G3). Call this after
-    `note_seen`.
-    """
+    """Record the start or the end of a handover. Call this after `note_seen`."""
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.run_state
-    poll = replace(poll, run_state=_without_what_is_over(poll))
-    run_state, known = poll.run_state, poll.run_state.handover
-    if is_unreachable(poll.snapshot) and (missed := _missed(poll)):
-        return replace(run_state, handover=missed)
-    pair = _pair(poll)
-    if pair is None or not _may_begin(pair[1], poll):
+    poll = replace(poll, run_state=_without_ended_handover(poll))
+    run_state = poll.run_state
+    recorded = poll.run_state.handover
+    inferred = _infer_handover(poll) if is_unreachable(poll.snapshot) else None
+    if inferred:
+        return replace(run_state, handover=inferred)
+    pair = _deleting_and_down(poll)
+    if pair is None:
         return run_state
     deleting, starting = pair
-    if known is not None and known.deleting == deleting.uid:
-        return replace(run_state, handover=replace(known, starting=starting.uid))
+    if not _may_begin(starting, poll):
+        return run_state
+    if recorded is not None and recorded.deleting == deleting.uid:
+        return replace(run_state, handover=replace(recorded, starting=starting.uid))
     assert deleting.deleting_since is not None
     since = poll.now - age(deleting.deleting_since, poll)
     return replace(run_state, handover=Handover(deleting.uid, starting.uid, since))
 
 
-def _missed(poll: Poll) -> Handover | None:
+def _infer_handover(poll: Poll) -> Handover | None:
     """Infer whether one control-plane machine was starting while another was deleted, unobserved during an outage.
 
     The evidence is that the new machine has a Node and the provider has already begun to replace another machine.
     Return that overlap, or None.
     """
-    machines, known = poll.snapshot.machines_of(Scope.CONTROL_PLANE), poll.run_state.handover
-    deleting = [m for m in machines if m.deleting_since is not None]
-    joined = [m for m in machines if m not in deleting and _is_starting(m, poll.run_state) and _is_new(m, poll)]
-    if len(joined) != 1 or (known is not None and known.starting == joined[0].uid):
+    machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    recorded = poll.run_state.handover
+    new = [machine for machine in living(machines) if _is_new(machine, poll)]
+    joined = [machine for machine in new if _is_starting(machine, poll.run_state)]
+    if len(joined) != 1:
         return None
+    starting = joined[0]
+    if recorded is not None and recorded.starting == starting.uid:
+        return None
+    deleting = [machine for machine in machines if machine.deleting_since is not None]
     if len(deleting) == 1 and deleting[0].deleting_since is not None:
-        return Handover(deleting[0].uid, joined[0].uid, poll.now - age(deleting[0].deleting_since, poll), inferred=True)
+        since = poll.now - age(deleting[0].deleting_since, poll)
+        return Handover(deleting[0].uid, starting.uid, since, inferred=True)
+    # The deleted machine may be gone already, and even have a successor.
     replicas = sum(pool.replicas for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
-    moved_on = len(machines) < replicas or any(m.created_at > joined[0].created_at for m in machines)
-    return Handover("", joined[0].uid, poll.now, inferred=True) if moved_on and not deleting else None
+    moved_on = len(machines) < replicas or any(machine.created_at > starting.created_at for machine in machines)
+    return Handover("", starting.uid, poll.now, inferred=True) if moved_on and not deleting else None
 
 
-def _without_what_is_over(poll: Poll) -> RunState:
-    run_state, control_plane = poll.run_state, poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    was_ready = run_state.was_ready.union(m.uid for m in control_plane if is_ready(m)) & {m.uid for m in control_plane}
-    known = run_state.handover if run_state.handover and _lasts(run_state.handover, run_state, control_plane) else None
-    return replace(run_state, was_ready=was_ready, handover=known)
+def _without_ended_handover(poll: Poll) -> RunState:
+    """Forget a handover that is over, and record which members have been Ready."""
+    run_state = poll.run_state
+    members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
+    was_ready = frozenset(member.uid for member in members if is_ready(member) or member.uid in run_state.was_ready)
+    handover = run_state.handover
+    if handover and not _may_still_last(handover, run_state, members):
+        handover = None
+    return replace(run_state, was_ready=was_ready, handover=handover)
 
 
 def handed_over(poll: Poll) -> Machine | None:
@@ -70,11 +81,16 @@ def handed_over(poll: Poll) -> Machine | None:
     The unavailability budget tolerates this for a limited time (rule G3). None if there is no such machine or that time
     is over.
     """
-    pair, known = _pair(poll), poll.run_state.handover
-    if pair is None or known is None or (known.deleting, known.starting) != (pair[0].uid, pair[1].uid):
+    pair = _deleting_and_down(poll)
+    handover = poll.run_state.handover
+    if pair is None or handover is None:
         return None
-    over = ends_in(known, poll) <= timedelta(0)
-    return None if over or not _is_starting(pair[1], poll.run_state) else pair[1]
+    deleting, starting = pair
+    if handover.deleting != deleting.uid or handover.starting != starting.uid:
+        return None
+    if ends_in(handover, poll) <= timedelta(0):
+        return None
+    return starting if _is_starting(starting, poll.run_state) else None
 
 
 def ends_in(handover: Handover, poll: Poll) -> timedelta:
@@ -85,15 +101,15 @@ def ends_in(handover: Handover, poll: Poll) -> timedelta:
     return poll.parameters.handover_grace - (poll.now - handover.since)
 
 
-def _pair(poll: Poll) -> tuple[Machine, Machine] | None:
+def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
     """Return the pair (deleting machine, down machine) if the control plane has exactly one of each, else None.
 
     A machine that is still starting counts as down. One that only appears down during a workload API outage does not
     (rule G4).
     """
     control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
-    deleting = [m for m in control_plane if m.deleting_since is not None]
-    down = [m for m in control_plane if m.deleting_since is None and counts_as_down(m, poll)]
+    deleting = [machine for machine in control_plane if machine.deleting_since is not None]
+    down = [machine for machine in control_plane if machine.deleting_since is None and counts_as_down(machine, poll)]
     return (deleting[0], down[0]) if len(deleting) == 1 and len(down) == 1 else None
 
 
@@ -105,9 +121,10 @@ def _may_begin(starting: Machine, poll: Poll) -> bool:
 
     The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.
     """
-    living = (m for m in poll.snapshot.machines_of(Scope.CONTROL_PLANE) if m.deleting_since is None)
-    fits = not starting.outdated or starting.created_at == max(m.created_at for m in living)
-    return fits and _is_new(starting, poll) and _is_starting(starting, poll.run_state)
+    members = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
+    if starting.outdated and starting.created_at != max(member.created_at for member in members):
+        return False
+    return _is_new(starting, poll) and _is_starting(starting, poll.run_state)
 
 
 def _is_new(machine: Machine, poll: Poll) -> bool:
@@ -125,11 +142,6 @@ def _is_starting(machine: Machine, run_state: RunState) -> bool:
     return bool(machine.node) and not machine.foreign and machine.uid not in run_state.was_ready
 
 
-def _lasts(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
-    """Return whether the period in which one control-plane machine starts while another is deleted may still be going
-    on.
-
-    The period ends when the deleted machine is gone. It never ends during an outage of the workload cluster's API,
-    because the machines' state is then unknown.
-    """
+def _may_still_last(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
+    """A handover ends when the deleted machine is gone, but never during an outage, which hides the machines' state."""
     return run_state.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -1,6 +1,4 @@
-"""Track how far each machine has come (for example created, Ready or deleting), and when the control plane and the
-workers each last made progress.
-"""
+"""Track how far each machine has come, and when the control plane and the workers each last made progress."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -31,14 +29,16 @@ def note_milestones(poll: Poll) -> RunState:
 
     Also record when the control plane and the workers each last made progress.
     """
-    run_state, machines = poll.run_state, poll.snapshot.machines
-    known, now = run_state.milestones, poll.now
-    milestones = {m.uid: _milestone(known.get(m.uid), m, now) for m in machines}
+    run_state = poll.run_state
+    machines = poll.snapshot.machines
+    previous = run_state.milestones
+    now = poll.now
+    milestones = {machine.uid: _milestone(previous.get(machine.uid), machine, now) for machine in machines}
     progress = dict(run_state.progress)
     for scope in SCOPES:
         if scope not in progress:
             progress[scope] = Progress(run_state.started_at, "the run began")
-        elif reached := _reached(poll, milestones, scope):
+        elif reached := _describe_progress(poll, milestones, scope):
             progress[scope] = Progress(poll.now, reached)
     return replace(run_state, milestones=milestones, progress=progress)
 
@@ -50,7 +50,7 @@ def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Mil
     return Milestone(machine.name, machine.scope, reached, now, machine.pool)
 
 
-def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
+def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     """Return a function that tests whether an event, such as a machine getting its Node, counts as rollout progress.
 
     Replacing the same replica over and over is not progress. Neither is adding a machine to another pool, as an
@@ -59,28 +59,36 @@ def _is_progress(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     pools = poll.snapshot.pools_of(scope)
     losses = {pool.name: lost(poll, pool) for pool in pools}
     rolling = [pool for pool in pools if is_replacing(poll, pool)]
-    aside = {pool.name for pool in pools if pool not in rolling} if any(backlog(poll, p) for p in rolling) else set()
-    return lambda one: one.pool not in aside and not repeats(one, losses.get(one.pool, 0))
+    bystanders = set()
+    if any(backlog(poll, pool) for pool in rolling):
+        bystanders = {pool.name for pool in pools if pool not in rolling}
+
+    def is_progress(milestone: Milestone) -> bool:
+        return milestone.pool not in bystanders and not repeats(milestone, losses.get(milestone.pool, 0))
+
+    return is_progress
 
 
-def _reached(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
-    """Describe the lifecycle stages, such as Ready, that the machines of `scope` reached since the last poll. Empty if
-    there are none.
+def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope) -> str:
+    """Describe the stages that the machines of `scope` have reached since the last poll. Empty if there are none.
 
     Each stage is reported once, even if the machine flaps. The first poll after a pod restart skips Ready machines that
     have no saved stage, because they may have been Ready all along.
     """
-    before, resumed = poll.run_state.milestones, poll.run_state.looked_at is None
+    before = poll.run_state.milestones
     if after == before:
         return ""
-    counts = _is_progress(poll, scope)
-    left = (replace(one, rank=Rank.DELETING) for uid, one in before.items() if one.scope is scope and uid not in after)
-    gone = [f"{one.name} is gone" for one in left if counts(one)]
-    new = [
-        f"{one.name} {one.rank}"
-        for uid, one in after.items()
-        if one.scope is scope
-        and (one.rank > before[uid].rank if uid in before else not (resumed and one.rank == Rank.READY))
-        and counts(one)
-    ]
-    return few([*gone, *new], 8)
+    is_first_poll = poll.run_state.looked_at is None
+    is_progress = _progress_filter(poll, scope)
+    events = []
+    for uid, milestone in before.items():
+        if milestone.scope is scope and uid not in after and is_progress(replace(milestone, rank=Rank.DELETING)):
+            events.append(f"{milestone.name} is gone")
+    for uid, milestone in after.items():
+        if uid in before:
+            has_advanced = milestone.rank > before[uid].rank
+        else:
+            has_advanced = not (is_first_poll and milestone.rank == Rank.READY)
+        if milestone.scope is scope and has_advanced and is_progress(milestone):
+            events.append(f"{milestone.name} {milestone.rank}")
+    return few(events, 8)

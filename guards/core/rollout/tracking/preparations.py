@@ -27,83 +27,108 @@ CHECK = "check "
 
 def note_holds(poll: Poll) -> RunState:
     """Add the time since the last poll to each prepared machine's hold, and stop blaming hooks for a passing check."""
-    now, readings = poll.snapshot.server_time, poll.snapshot.readings
-    grants = [each.granted_at + EXCUSED for each in outstanding(poll.snapshot) if each.granted_at]
-
-    def counted(one: Preparation) -> Preparation:
-        start = max([one.counts_from, *grants])
-        return replace(one, held=one.held + (now - start), counts_from=now) if now > start else one
+    now = poll.snapshot.server_time
+    readings = poll.snapshot.readings
+    excused_until = [permit.granted_at + EXCUSED for permit in outstanding(poll.snapshot) if permit.granted_at]
+    preparations = dict(poll.run_state.preparations)
+    for name, preparation in poll.run_state.preparations.items():
+        start = max([preparation.counts_from, *excused_until])
+        if now > start:
+            preparations[name] = replace(preparation, held=preparation.held + (now - start), counts_from=now)
 
     passing = {CHECK + check.name for check in readings}
     passing -= {CHECK + check.name for check, reading in readings.items() if reading.passing_since is None}
-    return replace(
-        poll.run_state,
-        preparations={name: counted(one) for name, one in poll.run_state.preparations.items()},
-        blamed={subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject not in passing},
-    )
+    blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject not in passing}
+    return replace(poll.run_state, preparations=preparations, blamed=blamed)
 
 
 def with_preparations(poll: Poll) -> Poll:
     """Return the poll with the preparations and the blame updated. Call this after the rounds have been updated."""
-    known = {**poll.run_state.preparations, **dict(_begun(poll))}
-    found = {name: _followed(poll, name, one) for name, one in known.items() if not _has_departed(poll, name, one)}
+    latest = dict(poll.run_state.preparations)
+    latest.update(_new_preparations(poll))
+    preparations = {}
+    for name, preparation in latest.items():
+        if not _has_departed(poll, name, preparation):
+            preparations[name] = _update_preparation(poll, name, preparation)
+
+    # The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
     blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject.startswith(CHECK)}
-    for name, one in found.items():
-        suspect = one.hooks if one.is_recent(poll.snapshot.server_time) else ""
-        subjects = filter(None, map(subject_of, _obstacles(poll, name)))
-        blamed |= {each: hooks for each in subjects if (hooks := poll.run_state.blamed.get(each, suspect))}
-    return poll.remembering(preparations=found, blamed=blamed)
+    for name, preparation in preparations.items():
+        recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
+        for obstacle in _obstacles(poll, name):
+            subject = subject_of(obstacle)
+            hooks = poll.run_state.blamed.get(subject, recent_hooks)
+            if subject and hooks:
+                blamed[subject] = hooks
+    return poll.remembering(preparations=preparations, blamed=blamed)
 
 
 def may_leave(poll: Poll, machine: str) -> bool:
     """Return whether a controller can remove the machine now, with or without a permit."""
-    return any(m.name == machine for pool in poll.snapshot.pools for m in expected_to_go(poll, pool))
+    return any(going.name == machine for pool in poll.snapshot.pools for going in expected_to_go(poll, pool))
 
 
 def next_preparation_poll(poll: Poll) -> timedelta:
     """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
-    watched = any(one.needs_a_person or not one.is_stale for one in poll.run_state.preparations.values())
-    return EXCUSED / 2 if watched else timedelta.max
+    for preparation in poll.run_state.preparations.values():
+        if preparation.needs_a_person or not preparation.is_stale:
+            return EXCUSED / 2
+    return timedelta.max
 
 
-def _begun(poll: Poll) -> Iterator[tuple[str, Preparation]]:
+def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
     now = poll.snapshot.server_time
-    for each in poll.run_state.rounds:
-        last = poll.run_state.preparations.get(each.machine)
-        if each.stage is Stage.PREPARE and not each.finished and (last is None or last.round != each.number):
-            hooks = " and ".join(f"{phase} ({', '.join(names_in_call(call))})" for phase, call in each.calls.items())
-            repeats = last.repeats + last.is_stale if last else 0
-            preparation = Preparation(each.number, hooks, began_at=now, counts_from=now, repeats=repeats)
-            yield each.machine, replace(preparation, baseline=known_baseline(poll, each.machine))
+    for round_ in poll.run_state.rounds:
+        if round_.stage is not Stage.PREPARE or round_.finished:
+            continue
+        previous = poll.run_state.preparations.get(round_.machine)
+        if previous and previous.round == round_.number:
+            continue
+        hooks = " and ".join(f"{phase} ({', '.join(names_in_call(call))})" for phase, call in round_.calls.items())
+        repeats = previous.repeats + int(previous.is_stale) if previous else 0
+        preparation = Preparation(round_.number, hooks, began_at=now, counts_from=now, repeats=repeats)
+        yield round_.machine, replace(preparation, baseline=known_baseline(poll, round_.machine))
 
 
-def _has_departed(poll: Poll, name: str, one: Preparation) -> bool:
-    records = (each for each in tracked(poll).replacements if name in (each.departed, each.in_place and each.successor))
-    left = any(each.departed_at and each.departed_at >= one.began_at.replace(microsecond=0) for each in records)
-    return left or all(machine.name != name for machine in poll.snapshot.machines)
+def _has_departed(poll: Poll, name: str, preparation: Preparation) -> bool:
+    began_at = preparation.began_at.replace(microsecond=0)  # Kubernetes stores whole seconds
+    for record in tracked(poll).replacements:
+        is_of_machine = record.departed == name or (record.in_place and record.successor == name)
+        if is_of_machine and record.departed_at and record.departed_at >= began_at:
+            return True
+    return all(machine.name != name for machine in poll.snapshot.machines)
 
 
-def _followed(poll: Poll, name: str, one: Preparation) -> Preparation:
-    now, current, obstacles = poll.snapshot.server_time, round_of(poll, name), _obstacles(poll, name)
+def _update_preparation(poll: Poll, name: str, preparation: Preparation) -> Preparation:
+    now = poll.snapshot.server_time
+    current = round_of(poll, name)
+    obstacles = _obstacles(poll, name)
     calls = current.calls if current and current.stage is Stage.PREPARE else {}
-    running = any(run_of(poll, name, phase) is None for phase in calls)
-    one = _with_stable_for(poll, replace(one, ended_at=None if running else one.ended_at or now), obstacles)
-    settling = one.stable_at is not None and now < one.stable_at and all(map(_is_stable_for, obstacles))
+    is_running = any(run_of(poll, name, phase) is None for phase in calls)
+    ended_at = None if is_running else preparation.ended_at or now
+    preparation = _with_stable_for(poll, replace(preparation, ended_at=ended_at), obstacles)
+
+    stable_at = preparation.stable_at
+    is_settling = stable_at is not None and now < stable_at and all(map(_is_stable_for, obstacles))
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
-    excused = (running or settling or may_leave(poll, name)) and not poll.run_state.workflow.suspended
-    only_hooks = {each.rule for each in obstacles} == {"hook"}
-    return replace(one, counts_from=now + EXCUSED if excused else now, needs_a_person=one.is_exhausted and only_hooks)
+    is_excused = (is_running or is_settling or may_leave(poll, name)) and not poll.run_state.workflow.suspended
+    awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
+    return replace(
+        preparation,
+        counts_from=now + EXCUSED if is_excused else now,
+        needs_a_person=preparation.is_exhausted and awaits_only_hooks,
+    )
 
 
-def _with_stable_for(poll: Poll, one: Preparation, obstacles: list[Wait]) -> Preparation:
+def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> Preparation:
     """Record the end of the `stableFor` that follows a disturbance by the hooks. A later restart does not move it."""
-    recent = one.ended_at is None or poll.snapshot.server_time <= one.ended_at + SIDE_EFFECTS
-    if recent and any(subject_of(each) or _is_stable_for(each) for each in obstacles):
-        one = replace(one, disturbed=True, stable_at=None)
-    if one.disturbed and one.stable_at is None and not any(map(subject_of, obstacles)):
-        ends = (each.until for each in obstacles if _is_stable_for(each) and each.until)
-        return replace(one, stable_at=max(ends, default=None))
-    return one
+    recent = preparation.ended_at is None or poll.snapshot.server_time <= preparation.ended_at + SIDE_EFFECTS
+    if recent and any(subject_of(wait) or _is_stable_for(wait) for wait in obstacles):
+        preparation = replace(preparation, disturbed=True, stable_at=None)
+    if preparation.disturbed and preparation.stable_at is None and not any(map(subject_of, obstacles)):
+        ends = (wait.until for wait in obstacles if _is_stable_for(wait) and wait.until)
+        return replace(preparation, stable_at=max(ends, default=None))
+    return preparation
 
 
 def _is_stable_for(wait: Wait) -> bool:
@@ -115,6 +140,8 @@ def _obstacles(poll: Poll, name: str) -> list[Wait]:
     for turn in plan(poll):
         for removal in turn.removals:
             if removal not in turn.allowed and any(machine.name == name for machine in removal.machines):
-                waits = [each for each in turn.waits if each.before == removal.key]
-                return waits or ([Wait(turn.hold.rule, turn.hold.text)] if turn.hold and turn.hold.rule else [])
+                waits = [wait for wait in turn.waits if wait.before == removal.key]
+                if not waits and turn.hold and turn.hold.rule:
+                    return [Wait(turn.hold.rule, turn.hold.text)]
+                return waits
     return []

@@ -13,14 +13,12 @@ def note_replacements(poll: Poll) -> RunState:
     At the first poll, also record each pool's size and the machines that are already starting.
     """
     if not poll.run_state.sizes:
-        starting = (m for m in poll.machines if m.ready is not Ready.TRUE and _is_starting(m, poll))
         sizes = {pool.uid: pool.replicas for pool in poll.pools}
-        poll = replace(
-            poll, run_state=replace(poll.run_state, sizes=sizes, arriving=frozenset(m.uid for m in starting))
-        )
-    return replace(
-        poll.run_state, replaced=max(poll.run_state.replaced, sum(_replaced(pool, poll) for pool in poll.pools))
-    )
+        not_ready = [machine for machine in poll.machines if machine.ready is not Ready.TRUE]
+        arriving = frozenset(machine.uid for machine in not_ready if _is_starting(machine, poll))
+        poll = replace(poll, run_state=replace(poll.run_state, sizes=sizes, arriving=arriving))
+    replaced = sum(_count_replaced(pool, poll) for pool in poll.pools)
+    return replace(poll.run_state, replaced=max(poll.run_state.replaced, replaced))
 
 
 def is_new(machine: Machine, poll: Poll) -> bool:
@@ -37,12 +35,12 @@ def _is_starting(machine: Machine, poll: Poll) -> bool:
     return may_be_starting(machine, poll) and not (machine.node and machine.stale)
 
 
-def _replaced(pool: Pool, poll: Poll) -> int:
+def _count_replaced(pool: Pool, poll: Poll) -> int:
     """Count the pool's machines that this run has seen replaced.
 
     A new Ready machine counts only if it takes the place of an old one. Machines added by a scale-up do not count.
     """
-    living = [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
-    new = [m for m in living if is_new(m, poll)]
+    living = [machine for machine in poll.snapshot.machines_in(pool) if machine.deleting_since is None]
+    new = [machine for machine in living if is_new(machine, poll)]
     vacated = poll.run_state.sizes.get(pool.uid, 0) - (len(living) - len(new))
     return max(0, min(vacated, sum(map(is_ready, new))))

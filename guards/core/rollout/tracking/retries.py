@@ -27,13 +27,12 @@ def lost(poll: Poll, pool: Pool) -> int:
 
     Every machine created in that period counts as failed, unless it is still starting.
     """
-    known = poll.run_state.attempts.get(pool.uid)
-    return max(0, known.created - _starting(poll, pool)) if known else 0
+    attempts = poll.run_state.attempts.get(pool.uid)
+    return max(0, attempts.created - _count_starting(poll, pool)) if attempts else 0
 
 
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
-    """Return whether the pool is in a replacement loop, so that starting yet another machine does not count as
-    progress.
+    """Return whether the pool is in a replacement loop, so that yet another machine is no progress.
 
     That is the case once more than RETRIES new machines in a row have failed. One more failure is allowed if
     `milestone` shows that the latest machine became Ready.
@@ -48,25 +47,32 @@ def backlog(poll: Poll, pool: Pool) -> int:
     up-to-date machine.
     """
     living = _living(poll, pool)
-    done = sum(not (m.outdated or m.updating) and m.ready is Ready.TRUE for m in living)
-    return sum(bool(m.outdated) for m in living) + max(0, pool.replicas - done)
+    done = sum(not (machine.outdated or machine.updating) and machine.ready is Ready.TRUE for machine in living)
+    return sum(bool(machine.outdated) for machine in living) + max(0, pool.replicas - done)
 
 
 def _attempts(poll: Poll, pool: Pool) -> Attempts:
-    known, left = poll.run_state.attempts.get(pool.uid), backlog(poll, pool)
+    previous = poll.run_state.attempts.get(pool.uid)
+    work_left = backlog(poll, pool)
     # `rollout.after` starts a rollout with a new MachineSet and no new generation.
-    revision = "/".join([str(pool.generation), *(each.name for each in pool.sets if not each.outdated)])
-    if known is None or known.revision != revision or left < known.backlog:
-        return Attempts(revision, left, _starting(poll, pool))
-    resumed = poll.run_state.looked_at is None  # the Lease keeps no milestones of Ready machines
-    new = (m for m in _living(poll, pool) if m.uid not in poll.run_state.milestones)
-    return replace(known, created=known.created + sum(not (resumed and m.ready is Ready.TRUE) for m in new))
+    current_sets = [machine_set.name for machine_set in pool.sets if not machine_set.outdated]
+    revision = "/".join([str(pool.generation), *current_sets])
+    if previous is None or previous.revision != revision or work_left < previous.backlog:
+        return Attempts(revision, work_left, _count_starting(poll, pool))
+    new = [machine for machine in _living(poll, pool) if machine.uid not in poll.run_state.milestones]
+    if poll.run_state.looked_at is None:  # a new pod, and the Lease keeps no milestones of Ready machines
+        new = [machine for machine in new if machine.ready is not Ready.TRUE]
+    return replace(previous, created=previous.created + len(new))
 
 
-def _starting(poll: Poll, pool: Pool) -> int:
-    reached = (poll.run_state.milestones.get(m.uid) for m in _living(poll, pool) if m.ready is not Ready.TRUE)
-    return sum(each is None or not each.was_ready for each in reached)
+def _count_starting(poll: Poll, pool: Pool) -> int:
+    count = 0
+    for machine in _living(poll, pool):
+        milestone = poll.run_state.milestones.get(machine.uid)
+        if machine.ready is not Ready.TRUE and (milestone is None or not milestone.was_ready):
+            count += 1
+    return count
 
 
 def _living(poll: Poll, pool: Pool) -> list[Machine]:
-    return [m for m in poll.snapshot.machines_in(pool) if m.deleting_since is None]
+    return [machine for machine in poll.snapshot.machines_in(pool) if machine.deleting_since is None]

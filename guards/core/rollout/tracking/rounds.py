@@ -7,7 +7,7 @@ from guards.core.rounds import Round
 
 def calling_rounds(poll: Poll) -> list[Round]:
     """Return the unfinished rounds that are at a stage with hooks."""
-    return [each for each in poll.run_state.rounds if each.stage.runs_hooks and not each.finished]
+    return [round_ for round_ in poll.run_state.rounds if round_.stage.runs_hooks and not round_.finished]
 
 
 def is_in_hooks(poll: Poll) -> bool:
@@ -17,4 +17,7 @@ def is_in_hooks(poll: Poll) -> bool:
 
 def has_running_hooks(poll: Poll) -> bool:
     """Return whether any hooks that a round has requested have not finished."""
-    return any(run_of(poll, each.machine, phase) is None for each in calling_rounds(poll) for phase in each.calls)
+    for round_ in calling_rounds(poll):
+        if any(run_of(poll, round_.machine, phase) is None for phase in round_.calls):
+            return True
+    return False
