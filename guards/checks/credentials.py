@@ -43,9 +43,10 @@ def mounted(folder: Path) -> Secrets:
 
 def from_kubeconfig(content: bytes, where: str, folder: Path) -> Endpoint:
     """Return the current context of a self-contained kubeconfig. Its PEM files are written into `folder`."""
-    cluster, user = _current(content, where)
+    cluster, user = _current_context(content, where)
     for kind, entry in (("cluster", cluster), ("user", user)):
-        if refused := sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED[kind]):
+        refused = sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED[kind])
+        if refused:
             raise Unusable(f"{where} uses {', '.join(refused)}; expected an embedded CA, and a token or certificate")
     if not str(cluster.get("server")).startswith("https://") or "@" in cluster["server"]:
         raise Unusable(f"{where} has no server of the form https://HOST:PORT")
@@ -70,12 +71,13 @@ def from_kubeconfig(content: bytes, where: str, folder: Path) -> Endpoint:
 
 def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
     """Return the PEM text of a kubeconfig's CA and client certificate, if any. Raises Unusable and ValueError."""
-    cluster, user = _current(content, "the file")
-    authority, client = cluster.get("certificate-authority-data"), user.get("client-certificate-data")
-    return base64.b64decode(str(authority or "")), base64.b64decode(str(client or ""))
+    cluster, user = _current_context(content, "the file")
+    authority = str(cluster.get("certificate-authority-data") or "")
+    client = str(user.get("client-certificate-data") or "")
+    return base64.b64decode(authority), base64.b64decode(client)
 
 
-def _current(content: bytes, where: str) -> tuple[dict[str, Any], dict[str, Any]]:
+def _current_context(content: bytes, where: str) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the cluster and the user of a kubeconfig's current context."""
     document = None
     with suppress(yaml.YAMLError, ValueError, RecursionError):  # the parser's message quotes the line
@@ -83,7 +85,8 @@ def _current(content: bytes, where: str) -> tuple[dict[str, Any], dict[str, Any]
     if not isinstance(document, dict):
         raise Unusable(f"{where} is not a kubeconfig")
     context = _entry(document, "context", document.get("current-context"), where)
-    cluster, user = (_entry(document, kind, context.get(kind), where) for kind in _SUPPORTED)
+    cluster = _entry(document, "cluster", context.get("cluster"), where)
+    user = _entry(document, "user", context.get("user"), where)
     return cluster, user
 
 
@@ -102,6 +105,7 @@ def basic(username: bytes, password: bytes, where: str) -> Callable[[], str | No
 
 
 def written(path: Path, content: bytes | None) -> str | None:
+    """Write the content to a file and return its path, or None if there is no content."""
     if not content:
         return None
     path.write_bytes(content)
@@ -110,7 +114,11 @@ def written(path: Path, content: bytes | None) -> str | None:
 
 def _entry(document: dict[str, Any], kind: str, name: object, where: str) -> dict[str, Any]:
     entries = document.get(f"{kind}s")
-    for entry in entries if isinstance(entries, list) and name else ():
-        if isinstance(entry, dict) and entry.get("name") == name and isinstance(found := entry.get(kind), dict):
-            return found
+    if name and isinstance(entries, list):
+        for entry in entries:
+            if not isinstance(entry, dict) or entry.get("name") != name:
+                continue
+            settings = entry.get(kind)
+            if isinstance(settings, dict):
+                return settings
     raise Unusable(f"{where} has no current {kind}")

@@ -55,7 +55,9 @@ class Evaluator:
             return health.evaluate(reading.read_state(client, source.linstor_namespace), source.may_be_missing)
 
     def _objects(self, source: ObjectCheck) -> Outcome:
-        expression = self._expression = self._expression or Expression(source.expression)
+        if self._expression is None:
+            self._expression = Expression(source.expression)
+        expression = self._expression
         if source.secret:
             with self._workload.session(source.secret, self.timeout) as client:
                 return objects.evaluate(source, expression, client, source.namespace)

@@ -42,9 +42,11 @@ class Expression:
             bare = _BARE_FIELD.search(str(error))
             hint = f"; fields start at `object`: write object.{bare[1]}" if bare else ""
             raise ValueError(f"not valid CEL: {_message(error)}{hint}") from error
-        if (result := self._program.return_type()) not in (cel.Type.BOOL, cel.Type.DYN):
-            raise ValueError(f"the expression returns {result.name().lower()}, expected a boolean")
-        self._boolean, self._error = cel.Type.BOOL, cel.Type.ERROR
+        return_type = self._program.return_type()
+        if return_type not in (cel.Type.BOOL, cel.Type.DYN):
+            raise ValueError(f"the expression returns {return_type.name().lower()}, expected a boolean")
+        self._boolean = cel.Type.BOOL
+        self._error = cel.Type.ERROR
         self._fields = tuple(dict.fromkeys(path[1:] for path in _FIELD.findall(text)))
         self._literals = frozenset(literal for _, literal in _LITERAL.findall(text))
         self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
@@ -61,10 +63,17 @@ class Expression:
             return f"the result is a {result.type().name().lower()}, not a boolean"
         if result.value() is True:
             return None
-        # A field that is only the way to another one, as in `has(object.status)`, would report too much.
-        leaves = (path for path in self._fields if not any(other.startswith(f"{path}.") for other in self._fields))
-        given = (each for path in leaves for each in reasons(path, _at(item, path), self._literals))
-        return " ".join(filter(None, (*given, self.values(item)))) or "false"
+        return self._explain(item) or "false"
+
+    def _explain(self, item: Object) -> str:
+        parts: list[str] = []
+        for path in self._fields:
+            # A field that is only the way to another one, as in `has(object.status)`, would report too much.
+            is_parent = any(other.startswith(f"{path}.") for other in self._fields)
+            if not is_parent:
+                parts += reasons(path, _at(item, path), self._literals)
+        parts.append(self.values(item))
+        return " ".join(part for part in parts if part)
 
     def is_never_true(self) -> bool:
         """Return whether the expression can never be true, whatever the values of `object` and `now`."""
@@ -75,9 +84,12 @@ class Expression:
 
     def values(self, item: Object) -> str:
         """Format the object's scalar fields that the expression refers to, such as `status.phase="Ready"`."""
-        found = ((path, _at(item, path)) for path in self._fields)
-        scalars = ((path, value) for path, value in found if isinstance(value, str | int | float))
-        return " ".join(f"{path}={printable(json.dumps(value, ensure_ascii=False), 60)}" for path, value in scalars)
+        pairs = []
+        for path in self._fields:
+            value = _at(item, path)
+            if isinstance(value, str | int | float):
+                pairs.append(f"{path}={printable(json.dumps(value, ensure_ascii=False), 60)}")
+        return " ".join(pairs)
 
 
 @lru_cache(maxsize=256)

@@ -24,9 +24,11 @@ UNREADABLE = (KubeError, OSError, Unusable, ValueError)
 def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
     """List the Node Leases with the kubeconfig that `connect` has stored."""
     with workload.session(KUBECONFIGS, TIMEOUT.total_seconds()) as client:
-        return client.list(
-            LEASE, HEARTBEATS[0].namespace, "", lambda item: read_lease(item, client.now() + client.server_ahead())
-        )
+
+        def read(item: Object) -> NodeLease:
+            return read_lease(item, client.now() + client.server_ahead())
+
+        return client.list(LEASE, HEARTBEATS[0].namespace, "", read)
 
 
 def read_lease(item: Object, server_time: datetime) -> NodeLease:
@@ -61,14 +63,16 @@ class HeartbeatMonitor:
         return self.latest
 
     def refresh(self) -> None:
-        started, before = self.clock.now(), self.latest
+        started = self.clock.now()
+        before = self.latest
         try:
             leases = self.read()
             self.latest = after_read(before, leases, started, self.clock.now())
         except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
             cause = str(error) if isinstance(error, UNREADABLE) else ""
             self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", SEEN_LIMIT))
-        if _state(before) != _state(self.latest) or (before.is_outdated(self.clock.now()) and not self.latest.error):
+        is_current_again = before.is_outdated(self.clock.now()) and not self.latest.error
+        if _has_changed(before, self.latest) or is_current_again:
             self.wake()
 
     def _repeat(self, stop: threading.Event) -> None:
@@ -77,5 +81,13 @@ class HeartbeatMonitor:
             stop.wait(INTERVAL.total_seconds())
 
 
-def _state(found: Heartbeats) -> tuple[bool, bool, dict[str, Pulse]]:
-    return bool(found.error), found.read_at is None, {node: found.pulse(node) for node in found.beats}
+def _has_changed(before: Heartbeats, after: Heartbeats) -> bool:
+    if bool(before.error) != bool(after.error):
+        return True
+    if (before.read_at is None) != (after.read_at is None):
+        return True
+    return _pulses(before) != _pulses(after)
+
+
+def _pulses(heartbeats: Heartbeats) -> dict[str, Pulse]:
+    return {node: heartbeats.pulse(node) for node in heartbeats.beats}

@@ -30,20 +30,21 @@ class Monitor:
         return self._latest.copy()
 
     def follow(self, stop: threading.Event) -> Mapping[Check, Reading]:
-        """Return the latest result of each health check. The first call starts one thread per check, which runs until
-        `stop` is set.
+        """Return the latest readings. The first call starts one thread per check, which runs until `stop` is set.
 
         The threads need the step's clock, which is set from the API server's first response. So they must not start
         before the first poll.
         """
-        for check in () if self._started else self.evaluators:
-            threading.Thread(target=self._repeat, args=(check, stop), name=f"check {check}", daemon=True).start()
+        if not self._started:
+            for check in self.evaluators:
+                threading.Thread(target=self._repeat, args=(check, stop), name=f"check {check}", daemon=True).start()
         self._started = True
         return self.readings()
 
     def evaluate(self, check: Check) -> None:
         """Evaluate one check, store the reading, and call `wake` if the check started or stopped passing."""
-        started, before = self.clock.now(), self._latest.get(check)
+        started = self.clock.now()
+        before = self._latest.get(check)
         try:
             outcome = self.evaluators[check]()
         except Exception as error:  # a bug must be seen as a failing check, not end the thread unnoticed

@@ -37,13 +37,17 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespa
     Raise KubeError if they cannot be read.
     """
 
-    def judge(item: Object) -> tuple[bool, str]:
-        head = item["metadata"]
-        head.pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
+    def judge(item: Object) -> Outcome:
+        metadata = item["metadata"]
+        metadata.pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
         objection = expression.objection(item, client.now())
-        name = f"{head['namespace']}/{head['name']}" if head.get("namespace") and not namespace else head["name"]
-        seen = objection or expression.values(item)
-        return objection is None, f"{check.kind} {name}" + (f" ({seen})" if seen else "")
+        name = metadata["name"]
+        if metadata.get("namespace") and not namespace:
+            name = f"{metadata['namespace']}/{name}"
+        seen = f"{check.kind} {name}"
+        if details := objection or expression.values(item):
+            seen += f" ({details})"
+        return Outcome(State.PASSING if objection is None else State.FAILING, seen)
 
     try:
         if check.name:
@@ -55,13 +59,16 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespa
     except TooLarge as error:
         return Outcome(State.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
     if not results:
-        return _empty(check, client, namespace)
-    if failing := [seen for passed, seen in results if not passed]:
+        return _outcome_without_objects(check, client, namespace)
+    failing = [result.seen for result in results if result.state is not State.PASSING]
+    if failing:
         return counted(failing, len(results), "objects")
-    return Outcome(State.PASSING, results[0][1] if len(results) == 1 else f"all {len(results)} {check.kind} objects")
+    if len(results) == 1:
+        return results[0]
+    return Outcome(State.PASSING, f"all {len(results)} {check.kind} objects")
 
 
-def _empty(check: ObjectCheck, client: Reader, namespace: str) -> Outcome:
+def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str) -> Outcome:
     """Return the outcome of a health check that matches no objects.
 
     The check passes only if it sets `allowEmpty` and its namespace exists.

@@ -39,5 +39,9 @@ class Unusable(Exception):
 
 def counted(failing: list[str], total: int, noun: str) -> Outcome:
     """Summarize failures, such as `2 of 40 Volume objects: a (...), b (...)`."""
-    shown = ", ".join(failing[:SHOWN]) + (", ..." if len(failing) > SHOWN else "")
-    return Outcome(State.FAILING, shown if total == 1 else f"{len(failing)} of {total} {noun}: {shown}")
+    summary = ", ".join(failing[:SHOWN])
+    if len(failing) > SHOWN:
+        summary += ", ..."
+    if total != 1:
+        summary = f"{len(failing)} of {total} {noun}: {summary}"
+    return Outcome(State.FAILING, summary)

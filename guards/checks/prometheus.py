@@ -25,10 +25,13 @@ _INCOMPLETE = re.compile("partial|warning|limited|truncated|error", re.IGNORECAS
 def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
     """Send the query once, without following redirects. Raise Unusable or KubeError if it cannot be sent."""
     endpoint, confidential = _endpoint(check, secrets, folder)
-    optional = {"Authorization": endpoint.authorization(), "X-Scope-OrgID": check.tenant}
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
-    headers |= {name: value for name, value in optional.items() if value}
-    url = f"{check.url.rstrip('/')}/api/v1/query?{urlencode({'query': check.query, 'timeout': f'{TIMEOUT:.0f}s'})}"
+    if authorization := endpoint.authorization():
+        headers["Authorization"] = authorization
+    if check.tenant:
+        headers["X-Scope-OrgID"] = check.tenant
+    query = urlencode({"query": check.query, "timeout": f"{TIMEOUT:.0f}s"})
+    url = f"{check.url.rstrip('/')}/api/v1/query?{query}"
     transport = Transport(endpoint, replace(LIMITS, body=RESPONSE_BYTES))
     try:
         answer = transport.send("GET", url, headers, seconds=TIMEOUT)
@@ -53,14 +56,16 @@ def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[E
         return Endpoint(check.url), ()
     where = f"Secret {check.secret}"
     keys = ("token", "username", "password", "ca.crt")
-    token, username, password, ca = ((secrets(check.secret, key) or b"").rstrip(b"\r\n") for key in keys)
+    values = [secrets(check.secret, key) or b"" for key in keys]
+    token, username, password, ca = (value.rstrip(b"\r\n") for value in values)  # a file usually ends with a newline
     if not (token or username or password or ca):
         raise Unusable(f"{where} is missing, or has none of the keys {', '.join(keys)}")
     if not token and (username or password):
         login = basic(username, password, where)
     else:
         login = bearer(token.decode(errors="replace"), where)
-    confidential = (login() or "").partition(" ")[2], password.decode(errors="replace")
+    _, _, credential = (login() or "").partition(" ")
+    confidential = (credential, password.decode(errors="replace"))
     return Endpoint(check.url, login, ca=written(folder / "ca.crt", ca)), confidential
 
 
@@ -78,16 +83,18 @@ def judge(answer: Response, url: str) -> Outcome:
         if body["status"] == "error":
             return Outcome(State.FAILING, f"query failed: {body['error']}")
     except (ValueError, LookupError, TypeError, AttributeError):
-        pass
+        pass  # the body has another shape, which is reported below
     hint = ". Next: check the keys secret and tenant" if answer.status in (401, 403) else ""
     return Outcome(State.UNKNOWN, f"{url}: HTTP {answer.status}, not a Prometheus query result{hint}")
 
 
 def _incomplete(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
     """Return the first response field or header that marks the result as incomplete, as `name: value`, or None."""
-    fields = (*body.items(), *body["data"].items(), *((name, _header_value(text)) for name, text in headers.items()))
-    markers = (f"{name}: {json.dumps(value)}" for name, value in fields if value and _INCOMPLETE.search(name))
-    return next(markers, None)
+    header_values = [(name, _header_value(text)) for name, text in headers.items()]
+    for name, value in (*body.items(), *body["data"].items(), *header_values):
+        if value and _INCOMPLETE.search(name):
+            return f"{name}: {json.dumps(value)}"
+    return None
 
 
 def _header_value(text: str) -> object:
@@ -103,18 +110,27 @@ def _header_value(text: str) -> object:
 
 
 def _judge_result(data: dict[str, Any]) -> Outcome:
-    kind, result = data["resultType"], data["result"]
+    kind = data["resultType"]
+    result = data["result"]
     if kind not in ("scalar", "vector"):
         return Outcome(State.FAILING, f"the result is a {printable(str(kind), 20)}, expected a vector or a scalar")
     samples = [{"metric": {}, "value": result}] if kind == "scalar" else result
     if not samples:
         return Outcome(State.FAILING, "the result is empty")
-    values = [(each["metric"], each["value"][1] if "value" in each else "a histogram") for each in samples]
-    if failing := [f"{_series(labels)} is {value}" for labels, value in values if value != "1"]:
-        return counted(failing, len(values), "series")
-    return Outcome(State.PASSING, "the value is 1" if len(values) == 1 else f"all {len(values)} series are 1")
+    failing = []
+    for sample in samples:
+        labels = sample["metric"]
+        value = sample["value"][1] if "value" in sample else "a histogram"
+        if value != "1":
+            failing.append(f"{_series(labels)} is {value}")
+    if failing:
+        return counted(failing, len(samples), "series")
+    return Outcome(State.PASSING, "the value is 1" if len(samples) == 1 else f"all {len(samples)} series are 1")
 
 
 def _series(labels: dict[str, str]) -> str:
     pairs = ",".join(f"{name}={json.dumps(value)}" for name, value in labels.items() if name != "__name__")
-    return printable(labels.get("__name__", "") + (f"{{{pairs}}}" if pairs else ""), 100) or "the value"
+    series = labels.get("__name__", "")
+    if pairs:
+        series += "{" + pairs + "}"
+    return printable(series, 100) or "the value"

@@ -15,23 +15,26 @@ def reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
     That is a map's codes if each has a message, its lists of names, and the named conditions that are not True.
     """
     if isinstance(value, dict) and value:
-        if all(isinstance(each, dict) and "message" in each for each in value.values()):
-            yield f"{path}={_listed(sorted(value))}"
-        for key, each in value.items():
-            if isinstance(each, list) and each and all(isinstance(one, str) for one in each):
-                yield f"{path}.{printable(key, 60)}={_listed(each)}"
+        if all(isinstance(entry, dict) and "message" in entry for entry in value.values()):
+            yield f"{path}={_format_list(sorted(value))}"
+        for key, entry in value.items():
+            if isinstance(entry, list) and entry and all(isinstance(name, str) for name in entry):
+                yield f"{path}.{printable(key, 60)}={_format_list(entry)}"
     yield from _conditions(path, value, literals, _DEPTH)
 
 
 def _conditions(path: str, value: Any, literals: Collection[str], depth: int) -> Iterator[str]:
     if isinstance(value, dict) and depth:
-        for key, each in value.items():
-            yield from _conditions(f"{path}.{key}", each, literals, depth - 1)
-    for each in value if isinstance(value, list) else ():
-        if isinstance(each, dict) and str(each.get("type")) in literals and each.get("status", "True") != "True":
-            reason = f"({each['reason']})" if each.get("reason") else ""
-            yield printable(f"{path}[{each['type']}]={each['status']}{reason}", 160)
+        for key, entry in value.items():
+            yield from _conditions(f"{path}.{key}", entry, literals, depth - 1)
+    elif isinstance(value, list):
+        for condition in value:
+            if not isinstance(condition, dict) or str(condition.get("type")) not in literals:
+                continue
+            if condition.get("status", "True") != "True":
+                reason = f"({condition['reason']})" if condition.get("reason") else ""
+                yield printable(f"{path}[{condition['type']}]={condition['status']}{reason}", 160)
 
 
-def _listed(names: list[str]) -> str:
+def _format_list(names: list[str]) -> str:
     return printable(f"[{','.join(names)}]", 200)

@@ -59,7 +59,8 @@ class WorkloadCluster:
         where = f"key {key} of Secret {secret}"
         if secret == admin_secret(self.name):
             raise Unusable(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
-        if not (kubeconfig := self.secrets(secret, key)):
+        kubeconfig = self.secrets(secret, key)
+        if not kubeconfig:
             advice = "`capi-rollout connect` stores it" if secret == KUBECONFIGS else "expected a read-only kubeconfig"
             raise Unusable(f"{where} is missing; {advice}")
         with TemporaryDirectory() as folder:

@@ -15,7 +15,7 @@ class Canary(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel, defer_build=True)
 
-    soak: Annotated[timedelta, BeforeValidator(lambda given: parse_duration(str(given)))] = timedelta(0)
+    soak: Annotated[timedelta, BeforeValidator(lambda value: parse_duration(str(value)))] = timedelta(0)
     after_first_machine: bool = False
     before_workers: bool = False
 
@@ -39,5 +39,5 @@ def of_pool(text: str, scope: str = "", name: str = "") -> Canary:
 
     Return the defaults if the pool has no settings of its own, or if no pool is given.
     """
-    known = parse_canary(text)
-    return known.get(pool_key(scope, name)) or known.get("") or Canary.model_construct()
+    by_pool = parse_canary(text)
+    return by_pool.get(pool_key(scope, name)) or by_pool.get("") or Canary.model_construct()

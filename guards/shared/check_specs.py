@@ -1,6 +1,4 @@
-"""The data classes for the health checks in `rollout.yaml`, and their encoding as a workflow
-parameter for the steps.
-"""
+"""The health checks of `rollout.yaml`, and their encoding as a workflow parameter for the steps."""
 
 import json
 import re
@@ -108,13 +106,18 @@ def admin_secret(cluster: str) -> str:
 
 
 def encode(checks: Iterable[Check]) -> str:
-    """Serialize the health checks as JSON, escaping `{{` and `$`, which Argo, kubelet and Flux would substitute.
+    """Serialize the health checks as JSON.
 
     Optional fields are omitted at their defaults, so that a new field does not change manifests that were already
     generated.
     """
     rows = [asdict(check, dict_factory=_without_defaults) for check in checks]
-    return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", json.dumps(rows)) if rows else ""
+    return escape_substitutions(json.dumps(rows)) if rows else ""
+
+
+def escape_substitutions(json_text: str) -> str:
+    """Escape `{{` and `$` in the strings of a JSON document, because Argo, kubelet and Flux would substitute them."""
+    return re.sub(r"\{(?=\{)|\$", lambda match: f"\\u{ord(match[0]):04x}", json_text)
 
 
 def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -130,9 +133,16 @@ def decode(text: str) -> tuple[Check, ...]:
         raise ValueError(f"not the checks that this release exports ({error})") from error
 
 
+def _source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | LinstorCheck:
+    if "query" in fields:
+        return PrometheusCheck(**fields)
+    if "linstor_namespace" in fields:
+        return LinstorCheck(**fields)
+    return ObjectCheck(**fields)
+
+
 def _check(source: dict[str, Any], **rest: Any) -> Check:
-    kind = PrometheusCheck if "query" in source else LinstorCheck if "linstor_namespace" in source else ObjectCheck
-    check = Check(source=kind(**source), **rest)
+    check = Check(source=_source(source), **rest)
     for part in (check, check.source):
         for name, expected in get_type_hints(type(part)).items():
             if not isinstance(getattr(part, name), expected):

@@ -14,5 +14,8 @@ def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
 
     An empty namespace or flag is left out.
     """
-    target = f"--cluster {cluster}", namespace and f"--cluster-namespace {namespace}"
-    return " ".join(filter(None, (PROGRAM, verb, *target, *flags)))
+    words = [PROGRAM, verb, f"--cluster {cluster}"]
+    if namespace:
+        words.append(f"--cluster-namespace {namespace}")
+    words += flags
+    return " ".join(word for word in words if word)

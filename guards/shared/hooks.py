@@ -51,8 +51,12 @@ DRY_RUN = "dry_run"
 
 It is not in VALUES, because other hooks may have a parameter or a `with` key of this name.
 """
-ENTRY, GONE_AT, SKIP = "storage_entry", "gone_at", "skip_command"
-"""The further values of a storage step: its entry, when the Machine was seen gone, and the command that skips it."""
+ENTRY = "storage_entry"
+"""A further value of a storage step: its entry of `storage`."""
+GONE_AT = "gone_at"
+"""A further value of a storage step: when the Machine was seen gone."""
+SKIP = "skip_command"
+"""A further value of a storage step: the command that skips it."""
 OTHERS = "other_records"
 """A further value of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
 
@@ -82,11 +86,12 @@ def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
     `text` is the run parameter `hooks`. The names are in the order in which they run. A pool's hooks follow those of
     all pools, unless its list repeats one of those after them, such as a storage step.
     """
-    known = parse_hooks(text)
+    by_pool = parse_hooks(text)
     ordered: list[str] = []
     for key in ("", *pools):
+        # Walk backwards, so that each new hook is inserted before the one that follows it in this pool's list.
         place = len(ordered)
-        for name in reversed(known.get(key, {}).get(phase, ())):
+        for name in reversed(by_pool.get(key, {}).get(phase, ())):
             if name in ordered:
                 place = ordered.index(name)
             else:
@@ -99,11 +104,15 @@ def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mappi
 
     `more` has further values for some hooks, by name.
     """
-    complete = {
-        name: {key: values.get(key, "") for key in VALUES} | dict((more or {}).get(name, {}))
-        for name, values in calls.items()
-    }
-    return base64.b64encode(json.dumps(complete, separators=(",", ":")).encode()).decode() if calls else ""
+    if not calls:
+        return ""
+    complete = {}
+    for name, values in calls.items():
+        complete[name] = {key: values.get(key, "") for key in VALUES}
+        if more and name in more:
+            complete[name].update(more[name])
+    text = json.dumps(complete, separators=(",", ":"))
+    return base64.b64encode(text.encode()).decode()
 
 
 def decode_call(call: str) -> dict[str, dict[str, str]]:

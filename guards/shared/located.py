@@ -38,39 +38,41 @@ class Node:
 
     def at(self, *path: str | int) -> "Node | None":
         """Return the node at the path, or None if it is absent or null."""
-        here, rest = self.nearest(*path)
-        return None if rest or here.value is None else here
+        node, rest = self.nearest(*path)
+        return None if rest or node.value is None else node
 
     def nearest(self, *path: str | int) -> tuple["Node", tuple[str | int, ...]]:
         """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
-        here = self
-        for done, key in enumerate(path):
-            below = _child(here.value, key)
-            if below is None:
-                return here, path[done:]
-            here = below
-        return here, ()
+        node = self
+        for depth, key in enumerate(path):
+            child = _child(node.value, key)
+            if child is None:
+                return node, path[depth:]
+            node = child
+        return node, ()
 
     def text(self, *path: str | int) -> str:
         """Return the scalar at the path as a string. Empty if it is absent or not a scalar."""
-        found = self.at(*path)
-        return "" if found is None or isinstance(found.value, dict | list) else str(found.value)
+        node = self.at(*path)
+        return "" if node is None or isinstance(node.value, dict | list) else str(node.value)
 
     def entries(self, *path: str | int) -> dict[str, "Node"]:
         """Return the mapping at the path. Empty if it is absent or not a mapping."""
-        found = self.at(*path)
-        return found.value if found and isinstance(found.value, dict) else {}
+        node = self.at(*path)
+        return node.value if node and isinstance(node.value, dict) else {}
 
     def items(self, *path: str | int) -> list["Node"]:
         """Return the list at the path. Empty if it is absent or not a list."""
-        found = self.at(*path)
-        return found.value if found and isinstance(found.value, list) else []
+        node = self.at(*path)
+        return node.value if node and isinstance(node.value, list) else []
 
     def plain(self) -> Any:
         """Return the value as plain Python data, without source locations."""
         if isinstance(self.value, dict):
             return {key: node.plain() for key, node in self.value.items()}
-        return [node.plain() for node in self.value] if isinstance(self.value, list) else self.value
+        if isinstance(self.value, list):
+            return [node.plain() for node in self.value]
+        return self.value
 
     def scalars(self, change: Callable[["Node"], "Node"]) -> "Node":
         """Return a copy with `change` applied to every scalar, or this node if nothing changed."""
@@ -87,8 +89,8 @@ class Node:
 
 def _child(value: Any, key: str | int) -> Node | None:
     if isinstance(value, dict):
-        found: Node | None = value.get(key)
-        return found
+        entry: Node | None = value.get(key)
+        return entry
     if isinstance(value, list) and isinstance(key, int) and 0 <= key < len(value):
         item: Node = value[key]
         return item
@@ -99,4 +101,6 @@ def written(content: Any, place: Place) -> Node:
     """Convert plain data to nodes that all have the same source location."""
     if isinstance(content, dict):
         return Node({key: written(value, place) for key, value in content.items()}, place)
-    return Node([written(value, place) for value in content] if isinstance(content, list) else content, place)
+    if isinstance(content, list):
+        return Node([written(value, place) for value in content], place)
+    return Node(content, place)

@@ -4,8 +4,10 @@ import re
 
 from guards.shared.text import printable
 
-LINES, WIDTH = 5, 200
-"""The most lines that are shown of a log, and the most characters of each."""
+LINES = 5
+"""The most lines that are shown of a log."""
+WIDTH = 200
+"""The most characters that are shown of a line."""
 IN_A_MESSAGE = 400
 """The most characters of a log in a status message."""
 
@@ -17,8 +19,12 @@ _WITH_A_LOG = re.compile(r"([^\n]*?\(exit code \d+\)): (.*\n.*)", re.DOTALL)
 
 def last_lines(log: str) -> tuple[str, ...]:
     """Return the last lines that the hook itself has printed, without blank lines, colors and control characters."""
-    lines = (printable(_ESCAPE_SEQUENCE.sub("", line), WIDTH).rstrip() for line in re.split(r"[\r\n]", log))
-    return tuple(line for line in lines if line and not _OF_ARGO.search(line))[-LINES:]
+    lines = []
+    for raw_line in re.split(r"[\r\n]", log):
+        line = printable(_ESCAPE_SEQUENCE.sub("", raw_line), WIDTH).rstrip()
+        if line and not _OF_ARGO.search(line):
+            lines.append(line)
+    return tuple(lines[-LINES:])
 
 
 def one_line(message: str) -> str:
@@ -26,9 +32,9 @@ def one_line(message: str) -> str:
 
     `{{` becomes `{ {`, because the text reaches output parameters, where Argo could take it for a template tag.
     """
-    if found := _WITH_A_LOG.match(message):
-        log = " | ".join(line.strip() for line in last_lines(found[2]))
+    if match := _WITH_A_LOG.match(message):
+        log = " | ".join(line.strip() for line in last_lines(match[2]))
         if len(log) > IN_A_MESSAGE:
             log = "…" + log[1 - IN_A_MESSAGE :]  # the cause is usually printed last
-        message = f"{found[1]}: {log}" if log else found[1]
+        message = f"{match[1]}: {log}" if log else match[1]
     return re.sub(r"\{(?=\{)", "{ ", printable(message, len(message)))

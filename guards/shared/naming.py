@@ -9,8 +9,10 @@ DRILL_TEMPLATE = "capi-rollout-drill"
 ARGO_NAMESPACE = "argo"
 """The namespace of the WorkflowTemplate if nothing names another."""
 
-SUBMITTER, GUARDS = "capi-rollout-submitter", "capi-rollout-guards"
-"""The ServiceAccounts for users' own Workflows: one starts runs, and the other calls the public guards."""
+SUBMITTER = "capi-rollout-submitter"
+"""The ServiceAccount with which a user's own Workflow starts runs."""
+GUARDS = "capi-rollout-guards"
+"""The ServiceAccount with which a user's own Workflow calls the public guards."""
 
 LOCK_NAMESPACE = "capi-rollout"
 """The namespace in the key of the per-cluster Argo mutex.
@@ -30,9 +32,7 @@ RUN_DEADLINE = "48h"
 CERTIFICATE_NOTICE = timedelta(days=7)
 """How long before their expiry certificates are reported at the latest. It is the least `certificatesExpiryDays`."""
 PATIENCE = timedelta(minutes=55)
-"""How long a run waits for something that may never resolve, such as a failing health check, before it notifies an
-operator.
-"""
+"""How long a run waits for something that may never resolve, such as a failing check, before it notifies anyone."""
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 """The label that assigns an object to one Argo Workflows controller.
@@ -42,9 +42,7 @@ objects without the label.
 """
 
 TALOS_FOLDER = "/var/run/capi-rollout/talos"
-"""The folder in which remediating steps find the Talos credentials: one file per cluster, named by
-`talosconfig_key`.
-"""
+"""The folder with the Talos credentials for remediation: one file per cluster, named by `talosconfig_key`."""
 
 HOSTS_FOLDER = "/var/run/capi-rollout/hosts"
 """The folder with the same credentials for `hosts.rebootFreed`. One in TALOS_FOLDER would also enable remediation."""
@@ -72,8 +70,10 @@ MARK = "capi-rollout/"
 """The prefix of the annotations with which operators control a run."""
 SUBMITTED_BY = f"{MARK}submitted-by"
 """The Workflow annotation that records who submitted the run."""
-BY_A_WORKFLOW, BY_THE_BACKSTOP = "workflow/", "cronworkflow/capi-rollout-backstop"
-"""Its value for a step of a user's Workflow, whose name follows, and for a run that the backstop has decided on."""
+BY_A_WORKFLOW = "workflow/"
+"""The start of its value for a step of a user's Workflow, whose name follows."""
+BY_THE_BACKSTOP = "cronworkflow/capi-rollout-backstop"
+"""Its value for a run that the backstop has decided on."""
 STOP_AFTER_MACHINE = f"{MARK}stop-after-machine"
 """The Workflow annotation that makes a run finish the current machine, and take no other.
 
@@ -86,9 +86,7 @@ IN_PLACE_PREFIX = "in-place-updates.internal.cluster.x-k8s.io/"
 UPDATE_IN_PROGRESS = f"{IN_PLACE_PREFIX}update-in-progress"
 PENDING_HOOKS = "runtime.cluster.x-k8s.io/pending-hooks"
 UPDATE_MACHINE = "UpdateMachine"
-"""The value in a Machine's `runtime.cluster.x-k8s.io/pending-hooks` annotation that shows that the Machine is being
-updated in place.
-"""
+"""The entry in a Machine's PENDING_HOOKS annotation while it is being updated in place."""
 
 ETCD_LEAVING = "controlplane.cluster.x-k8s.io/etcd-leaving"
 """The Talos control-plane provider sets this Machine annotation to "true" before it removes the etcd member."""
@@ -97,8 +95,9 @@ NUDGE_ANNOTATION = f"{MARK}nudge"
 
 The value does not matter: a change to any annotation of the pool ends the controller's back-off.
 """
-GATE_LABEL, GATE_DISABLED = f"{MARK}gate", "disabled"
-"""The Namespace label and value that exclude a namespace from the admission policy."""
+GATE_LABEL = f"{MARK}gate"
+GATE_DISABLED = "disabled"
+"""The value of GATE_LABEL that excludes a Namespace from the admission policy."""
 GATE_LIVE = "capi-rollout gate is live at resourceVersion "
 """The start of the message by which a run recognizes that the admission policy is active.
 

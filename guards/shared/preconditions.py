@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from enum import StrEnum
 from fnmatch import fnmatchcase
+from itertools import chain
 
 from guards.shared.rules import PRECONDITIONS, RuleId
 
@@ -32,7 +33,7 @@ PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
     Probe.STORAGE: ("last-copy", "storage-setup"),
 }
 """The probes whose outcomes hold a rollout only at a machine that may have the data, each with its rules."""
-PER_MACHINE_RULES = tuple(rule for rules in PER_MACHINE.values() for rule in rules)
+PER_MACHINE_RULES = tuple(chain.from_iterable(PER_MACHINE.values()))
 WORKLOADS = "workloads"
 """The entry of the run parameter for `preconditions.workloads`. It is no probe, as it is read in the background."""
 WAIVABLE = (*PRECONDITIONS, "workload")
@@ -40,15 +41,15 @@ WAIVABLE = (*PRECONDITIONS, "workload")
 
 def parse_probes(text: str) -> dict[Probe, str]:
     """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
-    found = {}
+    probes = {}
     for entry in filter(None, text.split(",")):
         if entry == WORKLOADS:
             continue
         match = _ENTRY.fullmatch(entry)
         if not match or match[1] not in set(Probe):
             raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS}")
-        found[Probe(match[1])] = match[2] or ""
-    return found
+        probes[Probe(match[1])] = match[2] or ""
+    return probes
 
 
 def valid_waiver(text: str) -> str:
@@ -67,4 +68,4 @@ def how_to_waive(rule: str, name: str) -> str:
 
 def is_waived(waivers: Iterable[str], rule: str, name: str) -> bool:
     """Return whether a waiver covers this rule for the named object."""
-    return any(each == rule or fnmatchcase(f"{rule}/{name}", each) for each in waivers)
+    return any(waiver == rule or fnmatchcase(f"{rule}/{name}", waiver) for waiver in waivers)

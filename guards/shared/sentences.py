@@ -6,7 +6,7 @@ different command.
 
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Protocol
 
 from guards.shared.naming import PAUSE_CLUSTER, PAUSED_ANNOTATION
@@ -32,7 +32,7 @@ class Cause(Protocol):
 
 def advised(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
     """Return the cause and its remedies as one line, the least destructive remedy first."""
-    return _fitted(cause, [tuple(remedies)], limit)
+    return _fit(cause, [tuple(remedies)], limit)
 
 
 def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
@@ -42,21 +42,25 @@ def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
 
 def cited(cause: Cause) -> str:
     """Return a finding's subject, text and rule, without its remedies."""
-    return _about(cause) + _tag(cause)
+    return _subject_and_text(cause) + _tag(cause)
 
 
 def message(causes: Sequence[Cause], limit: int = UNLIMITED) -> str:
     """Return the causes as one line, followed once by all their remedies."""
     if len(causes) == 1:
-        return advised(_about(causes[0]), causes[0].remedies, limit - len(_tag(causes[0]))) + _tag(causes[0])
-    return _fitted("; ".join(map(cited, causes)), [cause.remedies for cause in causes], limit)
+        cause = causes[0]
+        tag = _tag(cause)
+        return advised(_subject_and_text(cause), cause.remedies, limit - len(tag)) + tag
+    return _fit("; ".join(map(cited, causes)), [cause.remedies for cause in causes], limit)
 
 
 def failure(causes: Sequence[Cause], label: str = "", limit: int = UNLIMITED) -> str:
     """Return the status message of a step that fails. No full stop follows advice, which may end with a command."""
     start = f"{label}: " if label else ""
     text = message(causes, limit - len(start) - 1)
-    return start + (text if any(cause.remedies for cause in causes) else f"{text.removesuffix('.')}.")
+    if not any(cause.remedies for cause in causes):
+        text = text.removesuffix(".") + "."
+    return start + text
 
 
 def success(summaries: Iterable[str]) -> str:
@@ -66,24 +70,26 @@ def success(summaries: Iterable[str]) -> str:
 
 def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
     """Return a finding as a text that can be wrapped, and the commands that it refers to, for lines of their own."""
-    commands = tuple(dict.fromkeys(command for remedy in by_loss(cause.remedies) for command in remedy.commands))
+    all_commands = chain.from_iterable(remedy.commands for remedy in by_loss(cause.remedies))
+    commands = tuple(dict.fromkeys(all_commands))
 
     def reference(command: str) -> str:
         return f"command {commands.index(command) + 1} below" if len(commands) > 1 else "the command below"
 
-    return _about(cause) + "".join(_advice([cause.remedies], reference)), commands
+    return _subject_and_text(cause) + "".join(_advice([cause.remedies], reference)), commands
 
 
 def instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield the text and the commands of each step. Consecutive steps with one text are shown as one."""
     for index, (text, steps) in enumerate(groupby(remedy.steps, key=lambda step: step.text)):
-        yield f"then {text}" if index else text, tuple(step.command for step in steps if step.command)
+        instruction = f"then {text}" if index else text
+        yield instruction, tuple(step.command for step in steps if step.command)
 
 
 def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
     """Yield the remedies of several findings by loss, each with the words that relate it to the one before."""
     before: Remedy | None = None
-    for remedy in by_loss(remedy for group in groups for remedy in group):
+    for remedy in by_loss(chain.from_iterable(groups)):
         if before is None:
             words = "next: "
         elif before.finishes_a_revert:
@@ -112,7 +118,7 @@ def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:
     """Return the end of a status message that has the commands which pause the rollout. Empty if there are none."""
     if not commands:
         return ""
-    cluster = " and false in place of true" if any(PAUSE_CLUSTER in each for each in commands) else ""
+    cluster = " and false in place of true" if any(PAUSE_CLUSTER in command for command in commands) else ""
     text = (
         f". Brake: {'; '.join(commands)} (release with {PAUSED_ANNOTATION}- in place of {PAUSED_ANNOTATION}=true"
         f"{cluster}; while paused no replacement is created)."
@@ -120,24 +126,28 @@ def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:
     return text if _size(text) <= limit else ". Brake: `explain` lists the commands."  # a part would not be enough
 
 
-def _fitted(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
+def _fit(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
     parts = list(_advice(groups, str))
-    room = limit - min(_size(cause), limit // 3)
+    room = limit - min(_size(cause), limit // 3)  # a third is reserved for the cause
     if _size("".join(parts)) > room:
         while parts and _size("".join(parts) + _MORE) > room:
             parts.pop()
-        parts += [_MORE] if parts else []
+        if parts:
+            parts.append(_MORE)
     advice = "".join(parts)
     return cut(cause.removesuffix(".") if advice else cause, limit - _size(advice)) + advice
 
 
 def _advice(groups: Sequence[Sequence[Remedy]], show: Callable[[str], str]) -> Iterator[str]:
     for words, remedy in introduced(groups):
-        steps = (": ".join(filter(None, (text, "; ".join(map(show, typed))))) for text, typed in instructions(remedy))
+        steps = []
+        for text, commands in instructions(remedy):
+            command_line = "; ".join(show(command) for command in commands)
+            steps.append(": ".join(part for part in (text, command_line) if part))
         yield f"; {words}{'; '.join(steps)}"
 
 
-def _about(cause: Cause) -> str:
+def _subject_and_text(cause: Cause) -> str:
     return ": ".join(filter(None, (cause.subject, cause.text)))
 
 

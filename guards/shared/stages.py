@@ -18,23 +18,32 @@ pass on the following round.
 """
 MACHINE = "machine"
 """The name of the Argo Steps template for a round's hooks and pods. The Argo UI shows it under the Machine's name."""
-NEXT, STAGE = "next", "stage"
-"""The names of the two Argo Script templates whose pods follow the rounds in the Lease.
+NEXT = "next"
+"""The name of the Argo Script template whose pod waits for a round to begin in the Lease."""
+STAGE = "stage"
+"""The name of the Argo Script template whose pod follows a round.
 
-A `next` pod waits for a round to begin. A `stage` pod waits until its round's `afterMachine` hooks are due, or else
-until the round has ended and the following one begins.
+It waits until the `afterMachine` hooks are due, or else until the round has ended and the following one begins.
 """
-NUMBER, POOL, STAGES = "number", "pool", "stages"
-"""The names of three inputs of the template `machine`: the round's number, its pool, and its optional stages."""
+
+# Three inputs of the template `machine`: the round's number, its pool, and its optional stages.
+NUMBER = "number"
+POOL = "pool"
+STAGES = "stages"
+
+# The parameter `round` holds the FIELDS of a round with SEPARATOR between them, or NO_ROUND after the last one.
 FIELDS = (NUMBER, MACHINE, POOL, STAGES, Phase.BEFORE_ROLLOUT.template, Phase.BEFORE_MACHINE.template)
-SEPARATOR, NO_ROUND = ";", "none"
-"""The parameter `round` holds the FIELDS of a round with SEPARATOR between them, or NO_ROUND after the last one."""
+SEPARATOR = ";"
+NO_ROUND = "none"
+
 MACHINE_WEIGHT = 1000
 """What a machine counts in a Workflow's progress, where a finished pod counts 1."""
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
-NOT_TERMINATED, ENDING = "not-terminated", "ending"
-"""The name of the entrypoint's last step, and of its template if there are `afterRollout` hooks."""
+NOT_TERMINATED = "not-terminated"
+"""The name of the entrypoint's last step."""
+ENDING = "ending"
+"""The name of that step's template if there are `afterRollout` hooks."""
 HOOKS_ENDED = "hooks-not-terminated"
 """The name of the step in that template which fails if the run was shut down during those hooks."""
 REFERENCED = "referenced"

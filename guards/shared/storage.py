@@ -58,9 +58,11 @@ class Entry:
         name = f"storage-{self.kind}"
         if self.namespace in ("", NAMESPACES[self.kind]):
             return name
-        if len(whole := f"{name}-{self.namespace}") <= 40:
-            return whole
-        return f"{whole[:31]}-{hashlib.sha256(whole.encode()).hexdigest()[:8]}"
+        name += f"-{self.namespace}"
+        if len(name) <= 40:
+            return name
+        digest = hashlib.sha256(name.encode()).hexdigest()
+        return f"{name[:31]}-{digest[:8]}"
 
 
 _ENTRIES = TypeAdapter(tuple[Entry, ...], config={"defer_build": True})
@@ -68,7 +70,8 @@ _ENTRIES = TypeAdapter(tuple[Entry, ...], config={"defer_build": True})
 
 def encode_storage(entries: Iterable[Entry]) -> str:
     """Return the run parameter `storage`."""
-    return _ENTRIES.dump_json(listed).decode() if (listed := tuple(entries)) else ""
+    entries = tuple(entries)
+    return _ENTRIES.dump_json(entries).decode() if entries else ""
 
 
 @cache

@@ -2,5 +2,8 @@
 
 SUBMIT = "submit"
 """The verb of `python -m guards`."""
-RUN, EXIT_CODE, FINDINGS = "run", "exit-code", "findings"
-"""The step's output parameters. They are public."""
+
+# The step's output parameters. They are public.
+RUN = "run"
+EXIT_CODE = "exit-code"
+FINDINGS = "findings"

@@ -1,21 +1,21 @@
 """Names that the steps and the WorkflowTemplate share for suspending a run."""
 
-APPROVAL, WINDOW = "wait-for-approval", "wait-for-window"
-"""The names of the Argo Suspend templates that wait for an approval and for a maintenance window.
-
-APPROVAL lasts until a person resumes the Workflow. WINDOW occurs only in Workflows from earlier releases of this
-project.
-"""
-WAIT, WAITING = "wait", "waiting"
-"""The names of the Argo step (WAIT) and Steps template (WAITING) that a run uses while it waits, for example for an
-approval.
-
-The step keeps monitoring the cluster. The template runs it in parallel with the Suspend step for the approval.
-"""
+APPROVAL = "wait-for-approval"
+"""The name of the Argo Suspend template that lasts until a person resumes the Workflow."""
+WINDOW = "wait-for-window"
+"""The name of the Argo Suspend template with which earlier releases waited for a maintenance window."""
+WAIT = "wait"
+"""The name of the step that keeps monitoring the cluster while a run waits, for example for an approval."""
+WAITING = "waiting"
+"""The name of the Steps template that runs that step in parallel with the Suspend step for the approval."""
 CONTINUE = "continue"
 """The name of the Workflow step that resumes rolling out the control plane or the workers after a suspension."""
 
-SUSPEND, REASON, KEY, TITLE = OUTPUTS = ("suspend", "reason", "key", "title")
+SUSPEND = "suspend"
+REASON = "reason"
+KEY = "key"
+TITLE = "title"
+OUTPUTS = (SUSPEND, REASON, KEY, TITLE)
 """The names of the output parameters with which a step asks the Workflow to suspend.
 
 `suspend` is empty for no suspension, `indefinite` to wait until a person resumes the run, or a duration. `title` is the

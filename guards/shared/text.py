@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterable
 from urllib.parse import unquote, urlsplit
 
-_PIECE = re.compile(r"""(?<!\w)'[^']*'|"[^"]*"|[()]|; |\. (?=[A-Z])""")
+_CLAUSE_TOKEN = re.compile(r"""(?<!\w)'[^']*'|"[^"]*"|[()]|; |\. (?=[A-Z])""")
+"""A whole quotation, so that its content is skipped, or a parenthesis, or the end of a clause."""
 
 
 def printable(text: str, limit: int) -> str:
@@ -42,13 +43,19 @@ def cut(text: str, limit: int) -> str:
 
 def clauses(text: str) -> list[str]:
     """Split a text into lines at its semicolons and full stops, except inside quotations and parentheses."""
-    found, start, depth = [], 0, 0
-    for piece in _PIECE.finditer(text):
-        depth = max(0, depth + (piece[0] == "(") - (piece[0] == ")"))
-        if piece[0] in ("; ", ". ") and not depth:
-            found.append(text[start : piece.start()])
-            start = piece.end()
-    return [each for each in (*found, text[start:]) if each]
+    parts = []
+    start = 0
+    depth = 0
+    for token in _CLAUSE_TOKEN.finditer(text):
+        if token[0] == "(":
+            depth += 1
+        elif token[0] == ")":
+            depth = max(0, depth - 1)
+        elif token[0] in ("; ", ". ") and depth == 0:
+            parts.append(text[start : token.start()])
+            start = token.end()
+    parts.append(text[start:])
+    return [part for part in parts if part]
 
 
 def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
@@ -63,5 +70,8 @@ def split_login(url: str) -> tuple[str, str | None]:
     """
     parts = urlsplit(url)
     _, at, host = parts.netloc.rpartition("@")
+    bare_url = parts._replace(netloc=host).geturl()
+    if not at:
+        return bare_url, None
     login = f"{unquote(parts.username or '')}:{unquote(parts.password or '')}"
-    return parts._replace(netloc=host).geturl(), f"Basic {base64.b64encode(login.encode()).decode()}" if at else None
+    return bare_url, f"Basic {base64.b64encode(login.encode()).decode()}"

@@ -13,16 +13,22 @@ from guards.shared.hooks import Phase
 
 DRILL = "drill"
 """The name of the drill's first step, which evaluates the preconditions and checks, and of its subcommand."""
-TRIALS, TRY, VERDICT = "trials", "try", "verdict"
-"""The Argo template `trials` runs two others in parallel: `try`, which has the trials, and the pod that judges them."""
+TRIALS = "trials"
+"""The Argo template that runs TRY and VERDICT in parallel."""
+TRY = "try"
+"""The Argo template that has the trials."""
+VERDICT = "verdict"
+"""The Argo template of the pod that judges them."""
 ROWS = "rows"
 """The output parameter that holds a step's rows, as JSON."""
 SIDECAR = "talosctl"
 """The name of the trial of the talosctl sidecar."""
 LABEL = "capi-rollout/trial"
 """The pod label whose value is the trial's name."""
-NODES, PREPARED_BY = "nodes", "prepared_by"
-"""Further values in a drill: the Nodes that a storage step lists, and the trial whose result becomes `prepared`."""
+NODES = "nodes"
+"""A further value in a drill: the Nodes that a storage step lists."""
+PREPARED_BY = "prepared_by"
+"""A further value in a drill: the trial whose result becomes `prepared`."""
 
 
 class Method(StrEnum):
@@ -71,5 +77,5 @@ def encode_trials(trials: Iterable[Trial]) -> str:
 
 
 def parse_trials(text: str) -> tuple[Trial, ...]:
-    """Raises ValueError."""
+    """Parse the result of `encode_trials`. Raises ValueError."""
     return _TRIALS.validate_json(text)

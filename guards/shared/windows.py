@@ -13,7 +13,7 @@ DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 LONGEST = timedelta(days=7)
 _DAY = timedelta(days=1)
 _NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_NUMBERS = {name: number for names in (DAYS, _NAMES) for number, name in enumerate(names)}
+_NUMBERS = {name: number % 7 for number, name in enumerate(DAYS + _NAMES)}
 _TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
 _DASH = re.compile(r"[\u2010-\u2015\u2212]")
 """The dashes that an editor or a calendar writes instead of a hyphen."""
@@ -45,8 +45,8 @@ class Window:
         """
         zone = time_zone(self.zone)
         today = now.astimezone(zone).date()
-        begins = (datetime.combine(today + timedelta(days=n), self.start, zone) for n in range(-7, 15))
-        for begin in begins:
+        for offset in range(-7, 15):
+            begin = datetime.combine(today + timedelta(days=offset), self.start, zone)
             end = begin + self.lasts if self.fixed_end else _later(begin, self.lasts)
             if begin.weekday() in self.days and begin.timestamp() < end.timestamp():
                 yield begin, end
@@ -67,41 +67,58 @@ def _later(begin: datetime, time: timedelta) -> datetime:
 
 def parse_window(text: str) -> Window:
     """Parse one maintenance window. If it is invalid, raise a ValueError that explains what is wrong."""
+    normalized = " ".join(_DASH.sub("-", text).split())
+    normalized = re.sub(r" ?([,-]) ?", r"\1", normalized)  # makes one word of `sat, sun` and of `22:00 - 04:00`
     try:
-        return _window(re.sub(r" ?([,-]) ?", r"\1", " ".join(_DASH.sub("-", text).split())).split())
+        return _window(normalized.split())
     except ValueError as error:
         raise ValueError(f"{text!r} is not a maintenance window: {error}") from error
 
 
 def _window(words: list[str]) -> Window:
-    first = next((number for number, word in enumerate(words) if word[0].isdigit() and ":" in word), None)
-    if first is None:
-        split = "; in a [list], quote a window that contains a comma" if " ".join(words).lower() in _NUMBERS else ""
-        raise ValueError(f"it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin{split}")
-    days, rest = _days(",".join(words[:first])), words[first + 1 :]
-    begin, dash, end = words[first].partition("-")
+    time_index = _index_of_start_time(words)
+    days = _days(",".join(words[:time_index]))
+    begin, dash, end = words[time_index].partition("-")
+    rest = words[time_index + 1 :]
+
     start = _time_of_day(begin)
     if dash:
         lasts = _DAY - start if end == "24:00" else (_time_of_day(end) - start) % _DAY
         if not lasts:
             raise ValueError(f"it starts and ends at {begin}; for a whole day write {begin} 24h")
-    elif rest and rest[0][0].isdigit() and ":" not in rest[0]:
-        parts = [rest[0], *takewhile(lambda word: word[0].isdigit(), rest[1:])]
-        lasts, rest = _duration(parts), rest[len(parts) :]
+    elif rest and rest[0][0].isdigit() and ":" not in rest[0]:  # a duration, which may have spaces, as in `1h 30m`
+        parts = list(takewhile(lambda word: word[0].isdigit(), rest))
+        lasts = _duration(parts)
+        rest = rest[len(parts) :]
     else:
         raise ValueError(f"it has no duration or end; write for example {begin} 6h or 22:00-04:00")
-    zone = " ".join(rest) or "UTC"
+    return Window(days, (datetime.min + start).time(), lasts, _zone_name(rest), fixed_end=bool(dash))
+
+
+def _index_of_start_time(words: list[str]) -> int:
+    for index, word in enumerate(words):
+        if word[0].isdigit() and ":" in word:
+            return index
+    problem = "it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin"
+    if " ".join(words).lower() in _NUMBERS:  # a lone day: YAML has split the window at its comma
+        problem += "; in a [list], quote a window that contains a comma"
+    raise ValueError(problem)
+
+
+def _zone_name(words: list[str]) -> str:
+    zone = " ".join(words) or "UTC"
     if not _ZONE.fullmatch(zone):
         raise ValueError(f"{zone!r} is not a time zone like Europe/Berlin")
-    return Window(days, (datetime.min + start).time(), lasts, "UTC" if zone.upper() == "UTC" else zone, bool(dash))
+    return "UTC" if zone.upper() == "UTC" else zone
 
 
 def _days(text: str) -> tuple[int, ...]:
     """Return the listed days. A range may wrap around the end of the week."""
     days: list[int] = []
-    for part in text.split(",") if text else ["mon-sun"]:
+    for part in (text or "mon-sun").split(","):
         first, dash, last = part.partition("-")
-        begin, end = _day(first), _day(last if dash else first)
+        begin = _day(first)
+        end = _day(last) if dash else begin
         days += [(begin + offset) % 7 for offset in range((end - begin) % 7 + 1)]
     return tuple(days)
 
@@ -113,9 +130,10 @@ def _day(name: str) -> int:
 
 
 def _time_of_day(text: str) -> timedelta:
-    if not (found := _TIME.fullmatch(text)):
+    match = _TIME.fullmatch(text)
+    if not match:
         raise ValueError(f"{text!r} is not a time from 0:00 to 23:59")
-    return timedelta(hours=int(found[1]), minutes=int(found[2]))
+    return timedelta(hours=int(match[1]), minutes=int(match[2]))
 
 
 def _duration(parts: list[str]) -> timedelta:
@@ -135,10 +153,17 @@ def parse_windows(text: str) -> tuple[Window, ...]:
 
 def openings(windows: Iterable[Window], now: datetime) -> list[Opening]:
     """Return the current and upcoming maintenance periods in order, merging windows that touch or overlap."""
-    merged: list[Opening] = []
-    for begin, end in sorted((each for one in windows for each in one.around(now)), key=lambda o: o[0].timestamp()):
-        if merged and begin.timestamp() <= merged[-1][1].timestamp():
-            merged[-1] = merged[-1][0], max(merged[-1][1], end, key=datetime.timestamp)
+    occurrences: list[Opening] = []
+    for window in windows:
+        occurrences += window.around(now)
+    # Compare timestamps: within one zone, Python compares local times, which repeat when daylight saving time ends.
+    occurrences.sort(key=lambda opening: opening[0].timestamp())
+
+    merged = occurrences[:1]
+    for begin, end in occurrences[1:]:
+        last_begin, last_end = merged[-1]
+        if begin.timestamp() <= last_end.timestamp():
+            merged[-1] = (last_begin, max(last_end, end, key=datetime.timestamp))
         else:
             merged.append((begin, end))
-    return [each for each in merged if each[1].timestamp() > now.timestamp()]
+    return [(begin, end) for begin, end in merged if end.timestamp() > now.timestamp()]

@@ -20,8 +20,8 @@ _LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _CORE = "tag:yaml.org,2002:"
 _CONSTANTS: dict[str, Any] = {
     **dict.fromkeys(("", "~", "null", "Null", "NULL")),
-    **{form: True for word in ("yes", "on", "true") for form in (word, word.title(), word.upper())},
-    **{form: False for word in ("no", "off", "false") for form in (word, word.title(), word.upper())},
+    **dict.fromkeys(("yes", "Yes", "YES", "on", "On", "ON", "true", "True", "TRUE"), True),
+    **dict.fromkeys(("no", "No", "NO", "off", "Off", "OFF", "false", "False", "FALSE"), False),
 }
 _OCTAL = re.compile(r"[-+]?0\d+")
 _INTEGER = re.compile(r"[-+]?(?:0b[01_]+|0x[\da-fA-F_]+|0o[0-7_]+|[\d][\d_]*)")
@@ -68,7 +68,8 @@ def documents(text: str, path: str, before: int = 0, budget: Budget | None = Non
     """
     budget = budget or Budget()
     try:
-        for event in (events := yaml.parse(text, Loader=_LOADER)):
+        events = yaml.parse(text, Loader=_LOADER)
+        for event in events:
             if isinstance(event, yaml.DocumentStartEvent):
                 document = _Document(events, path, before, budget.left)
                 node = document.root()
@@ -81,26 +82,30 @@ def documents(text: str, path: str, before: int = 0, budget: Budget | None = Non
         mark = error.context_mark if opens else error.problem_mark
         assert mark is not None
         place = Place(path, before + mark.line + 1)
-        raise NotYaml(place, " ".join(filter(None, [error.context, error.problem, _hint(text, mark.line)]))) from error
+        parts = (error.context, error.problem, _hint(text, mark.line))
+        raise NotYaml(place, " ".join(part for part in parts if part)) from error
     except yaml.reader.ReaderError as error:
         line = before + text.encode()[: error.position].count(b"\n") + 1  # libyaml counts bytes
         raise NotYaml(Place(path, line), f"{error.reason} (character {error.character!r})") from error
 
 
-def _hint(text: str, line: int) -> str:
+def _hint(text: str, line_number: int) -> str:
     """Return a hint about a tab or no-break space on the error's line or the one before it. Empty if there is none."""
-    near = text.split("\n", line + 1)[max(line - 1, 0) : line + 1]
-    if any(re.match(" *\t", each) for each in near):
+    lines = text.split("\n", line_number + 1)
+    nearby = lines[max(line_number - 1, 0) : line_number + 1]
+    if any(re.match(" *\t", line) for line in nearby):
         return "(a tab is used for indentation; use spaces)"
-    return "(there is a no-break space, U+00A0; use a space)" if any("\xa0" in each for each in near) else ""
+    if any("\xa0" in line for line in nearby):
+        return "(there is a no-break space, U+00A0; use a space)"
+    return ""
 
 
 class _Document:
     """A builder of one YAML document from parser events."""
 
-    def __init__(self, events: Iterator[Any], path: str, before: int, most: int) -> None:
+    def __init__(self, events: Iterator[Any], path: str, before: int, max_size: int) -> None:
         self._events = events
-        self._most = most
+        self._max_size = max_size
         self._path = path
         self._before = before
         self._anchors: dict[str, tuple[Node, int] | None] = {}
@@ -127,11 +132,7 @@ class _Document:
         if self._level > LEVELS:
             raise RecursionError(f"more than {LEVELS} levels")
         if isinstance(event, yaml.ScalarEvent):
-            value = _value(event)
-            typed = event.value if event.tag is None and isinstance(value, int | float) else ""
-            tag = (event.tag or "").replace(_CORE, "!!")
-            tag = tag if tag.startswith("!") and tag.removeprefix("!!") not in (*_TYPES, "str") else ""
-            node = Node(value, place, event.style or "", typed, tag)
+            node = _scalar(event, place)
         elif isinstance(event, yaml.MappingStartEvent):
             node = Node(self._mapping(), place)
         else:
@@ -144,43 +145,43 @@ class _Document:
     def _alias(self, event: Any) -> Node:
         """Return the node that an alias refers to, within the expansion limits."""
         if event.anchor not in self._anchors:
-            raise _refused(event, "undefined alias")
+            raise _error(event, "undefined alias")
         known = self._anchors[event.anchor]
         if known is None:
-            raise _refused(event, "an alias that contains itself")
+            raise _error(event, "an alias that contains itself")
         node, size = known
         self._aliased += size
         if self._aliased > ALIASED:
-            raise _refused(event, f"aliases that stand for more than {ALIASED:,} values")
+            raise _error(event, f"aliases that stand for more than {ALIASED:,} values")
         self._grow(size)
         return node
 
     def _grow(self, values: int) -> None:
         self.size += values
-        if self.size > self._most:
+        if self.size > self._max_size:
             raise TooMany(f"{VALUES:,} values")
 
     def _sequence(self) -> list[Node]:
-        found = []
+        elements = []
         while not isinstance(event := next(self._events), yaml.SequenceEndEvent):
-            found.append(self._node(event, event.start_mark.line))
-        return found
+            elements.append(self._node(event, event.start_mark.line))
+        return elements
 
     def _mapping(self) -> dict[str, Node]:
-        found: dict[str, Node] = {}
+        entries: dict[str, Node] = {}
         merged: list[Node] = []
         while not isinstance(key := next(self._events), yaml.MappingEndEvent):
             name = self._key(key)
             value = self._node(next(self._events), key.start_mark.line)
             if name == "<<" and isinstance(key, yaml.ScalarEvent) and key.implicit[0]:
-                merged += _merged(key, value)
-            elif name in found:  # libraries silently keep the last one, but a human may read the first
-                raise _refused(key, f"key {name!r} is given twice")
+                merged += _mappings_to_merge(key, value)
+            elif name in entries:  # libraries silently keep the last one, but a human may read the first
+                raise _error(key, f"key {name!r} is given twice")
             else:
-                found[name] = value
-        for each in merged:
-            found = each.value | found
-        return found
+                entries[name] = value
+        for defaults in merged:
+            entries = defaults.value | entries
+        return entries
 
     def _key(self, event: Any) -> str:
         if isinstance(event, yaml.AliasEvent):
@@ -188,25 +189,32 @@ class _Document:
             if not isinstance(value, dict | list):
                 return str(value)
         if not isinstance(event, yaml.ScalarEvent):
-            raise _refused(event, "a key that is not text")
+            raise _error(event, "a key that is not text")
         if event.anchor:
-            self._anchors[event.anchor] = (
-                Node(event.value, Place(self._path, self._before + 1)),
-                1,
-            )
+            node = Node(event.value, Place(self._path, self._before + 1))
+            self._anchors[event.anchor] = node, 1
         return str(event.value)
 
 
-def _merged(key: Any, value: Node) -> list[Node]:
+def _mappings_to_merge(key: Any, value: Node) -> list[Node]:
     """Return the mappings that a `<<` key merges. Earlier ones take precedence."""
-    found = value.value if isinstance(value.value, list) else [value]
-    if not all(isinstance(each.value, dict) for each in found):
-        raise _refused(key, "`<<` of something that is not a mapping")
-    return found
+    nodes = value.value if isinstance(value.value, list) else [value]
+    if not all(isinstance(node.value, dict) for node in nodes):
+        raise _error(key, "`<<` of something that is not a mapping")
+    return nodes
 
 
-def _refused(event: Any, reason: str) -> yaml.MarkedYAMLError:
+def _error(event: Any, reason: str) -> yaml.MarkedYAMLError:
     return yaml.composer.ComposerError(None, None, reason, event.start_mark)
+
+
+def _scalar(event: Any, place: Place) -> Node:
+    value = _value(event)
+    typed = event.value if event.tag is None and isinstance(value, int | float) else ""
+    tag = (event.tag or "").replace(_CORE, "!!")
+    if not tag.startswith("!") or tag.removeprefix("!!") in (*_TYPES, "str"):
+        tag = ""  # only a local tag is kept; the type of the value shows a core tag
+    return Node(value, place, event.style or "", typed, tag)
 
 
 def _value(event: Any) -> Any:
@@ -217,7 +225,7 @@ def _value(event: Any) -> Any:
         return _text(event)  # unknown tags such as `!secret` or `!vault` are plain data
     value = plain_value(event.value)
     if type(value) not in _TYPES[kind]:
-        raise _refused(event, f"{event.value[:40]!r} is not a valid {kind}")
+        raise _error(event, f"{event.value[:40]!r} is not a valid {kind}")
     return value
 
 

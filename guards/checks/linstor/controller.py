@@ -116,8 +116,11 @@ class Listing:
     defaults: Properties
 
 
-_NODES, _POOLS, _GROUPS = TypeAdapter(list[NodeRow]), TypeAdapter(list[PoolRow]), TypeAdapter(list[GroupRow])
-_RESOURCES, _DEFINITIONS = TypeAdapter(list[ResourceRow]), TypeAdapter(list[DefinitionRow])
+_NODES = TypeAdapter(list[NodeRow])
+_POOLS = TypeAdapter(list[PoolRow])
+_GROUPS = TypeAdapter(list[GroupRow])
+_RESOURCES = TypeAdapter(list[ResourceRow])
+_DEFINITIONS = TypeAdapter(list[DefinitionRow])
 _PROPERTIES = TypeAdapter(Properties)
 
 
@@ -165,8 +168,8 @@ def _without_the_response(error: KubeError, request: str, namespace: str) -> Kub
     if status == "403":
         return Forbidden(f"{request}: HTTP 403: the account may not use the proxy of this Service")
     if status == "401" or status.startswith("3"):
-        closed = "a token, REST/disable-http-metrics, or TLS without Piraeus's apiTLS is not supported"
-        return Unreachable(f"{request}: HTTP {status}: {closed}; see docs/storage.md#linstor")
+        unsupported = "a token, REST/disable-http-metrics, or TLS without Piraeus's apiTLS is not supported"
+        return Unreachable(f"{request}: HTTP {status}: {unsupported}; see docs/storage.md#linstor")
     cause = f"HTTP {status}" if status else "no response"
-    look = f"kubectl -n {namespace} get services,pods -l app.kubernetes.io/component=linstor-controller"
-    return Unreachable(f"{request}: {cause}; in the workload cluster, run: {look}")
+    command = f"kubectl -n {namespace} get services,pods -l app.kubernetes.io/component=linstor-controller"
+    return Unreachable(f"{request}: {cause}; in the workload cluster, run: {command}")

@@ -36,7 +36,7 @@ def storage_classes(client: Client) -> dict[str, StorageClass]:
 
 
 def controller_properties(client: Client) -> Properties:
-    """Raises KubeError."""
+    """Return the properties that the LinstorCluster sets on the controller. Raises KubeError."""
     properties = {}
     for rows in client.list(_CLUSTER, "", "", lambda cluster: list(items(cluster, "spec", "properties"))):
         for row in rows:
@@ -48,7 +48,9 @@ def _storage_class(item: Object) -> tuple[str, StorageClass]:
     name = required(item, "metadata", "name")
     if text(item, "provisioner") != DRIVER:
         return name, StorageClass()
-    parameters, properties, counts = {}, {}, set()
+    parameters = {}
+    properties = {}
+    counts = set()
     for key, value in strings(item, "parameters").items():
         if key.startswith((f"property.{DRIVER}/", "DrbdOptions/")):
             properties[key.removeprefix(f"property.{DRIVER}/")] = value

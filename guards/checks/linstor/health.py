@@ -31,17 +31,18 @@ def volume_problem(volume: Volume) -> str:
     running = [replica for replica in volume.replicas if replica.active]
     for replica in running:
         if fault := volume.fault(replica):
-            return f"{shortage(volume) or f'{volume} has a faulty replica'} (on {replica.node.name}, {fault})"
+            problem = shortage(volume) or f"{volume} has a faulty replica"
+            return f"{problem} (on {replica.node.name}, {fault})"
     if missing := shortage(volume):
         return missing
     if not volume.replicated:
         return ""
     # The peers come from the replicas, because LINSTOR omits a connection of which it has had no event.
-    for one, other in combinations(running, 2):
-        if not one.has_disk and not other.has_disk:  # DRBD does not connect those
+    for replica, peer in combinations(running, 2):
+        if not replica.has_disk and not peer.has_disk:  # DRBD does not connect those
             continue
-        if not one.is_connected_to(other):
-            return f"{volume} is not connected between {one.node.name} and {other.node.name}"
+        if not replica.is_connected_to(peer):
+            return f"{volume} is not connected between {replica.node.name} and {peer.node.name}"
     return ""
 
 

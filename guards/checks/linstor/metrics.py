@@ -32,7 +32,10 @@ _Samples = Mapping[str, list[tuple[dict[str, str], float]]]
 
 
 def listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> Listing:
-    """`class_names` has the StorageClass of each resource that has a PersistentVolume. Raises KubeError."""
+    """Return the controller's objects, as far as its metrics show them. Raises KubeError.
+
+    `class_names` has the StorageClass of each resource that has a PersistentVolume.
+    """
     classes = declared.storage_classes(client)
     class_of: dict[str, StorageClass] = defaultdict(StorageClass)
     for resource, name in class_names.items():
@@ -62,7 +65,8 @@ def _parse(body: str) -> _Samples:
     for line in body.splitlines():
         if not line.startswith("linstor_"):  # a comment, or a metric of the JVM
             continue
-        if (match := _SAMPLE.fullmatch(line)) is None:
+        match = _SAMPLE.fullmatch(line)
+        if match is None:
             raise ValueError("not a sample")
         metric, labels, value = match.groups("")
         samples[metric].append((dict(_LABEL.findall(labels)), float(value)))

@@ -44,7 +44,7 @@ class _KubernetesNode:
 
 
 def read_state(client: Client, namespace: str) -> State:
-    """Raises KubeError."""
+    """Join LINSTOR's objects with the Nodes, satellites and PersistentVolumes of Kubernetes. Raises KubeError."""
     # Each object is read before those that it refers to, so that a new volume is either absent or complete.
     persistent = [volume for volume in client.list(_PERSISTENT_VOLUME, "", "", _persistent_volume) if volume]
     satellites = dict(client.list(SATELLITE, "", "", _satellite))
@@ -55,10 +55,10 @@ def read_state(client: Client, namespace: str) -> State:
         listing = controller.listing(client, namespace)
     if not listing.nodes:  # LINSTOR answers a request that it denies with an empty list
         raise Unreachable(f"LINSTOR in {namespace} lists no node: it is not set up, or denies access")
-    known = dict(client.list(_NODE, "", "", _kubernetes_node))
-    nodes = {
-        row.name: _node(row, listing.pools, satellites.get(row.name), known.get(row.name)) for row in listing.nodes
-    }
+    kubernetes_nodes = dict(client.list(_NODE, "", "", _kubernetes_node))
+    nodes = {}
+    for row in listing.nodes:
+        nodes[row.name] = _node(row, listing.pools, satellites.get(row.name), kubernetes_nodes.get(row.name))
     volumes = _volumes(listing, nodes, persistent)
     if from_metrics:
         volumes = [_as_far_as_metrics_show(volume, listing) for volume in volumes]
@@ -71,7 +71,7 @@ def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_Pers
     defined = {definition.name for definition in listing.definitions}
     for row in listing.resources:
         if row.name not in defined or row.node_name not in nodes:
-            raise _changed(f"resource {row.name} on {row.node_name}")
+            raise _inconsistency(f"resource {row.name} on {row.node_name}")
         rows_of[row.name].append(row)
     # DRBD knows a peer by its host name, which need not be the name of its node.
     by_host_name = {(row.uname or row.name).lower(): row.name for row in listing.nodes}
@@ -87,8 +87,9 @@ def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_Pers
             continue
         if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
             continue
-        if (group := listing.group_of[definition.name]) is None:
-            raise _changed(f"resource {definition.name}")
+        group = listing.group_of[definition.name]
+        if group is None:
+            raise _inconsistency(f"resource {definition.name}")
         replicas = tuple(_replica(row, rows, nodes[row.node_name], by_host_name) for row in rows)
         volumes.append(_volume(definition, group, listing.defaults, users.pop(definition.name, []), replicas))
     volumes += [_without_replicas(user) for user, *_ in users.values()]
@@ -104,7 +105,7 @@ def _as_far_as_metrics_show(volume: Volume, listing: Listing) -> Volume:
     return replace(volume, replicas=replicas, count_unknown=volume.replicated and not has_count)
 
 
-def _changed(subject: str) -> Unreachable:
+def _inconsistency(subject: str) -> Unreachable:
     return Unreachable(f"LINSTOR's lists disagree about {subject}, as they do while it is being deleted")
 
 
@@ -138,7 +139,8 @@ def _satellite(item: Object) -> tuple[str, Satellite]:
 
 
 def _kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
-    ready, down_since = False, None
+    ready = False
+    down_since = None
     for condition in items(item, "status", "conditions"):
         if text(condition, "type") != "Ready":
             continue
@@ -150,7 +152,7 @@ def _kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
     return required(item, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
 
 
-def _node(row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, known: _KubernetesNode | None) -> Node:
+def _node(row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, kubernetes: _KubernetesNode | None) -> Node:
     with_disks = [pool for pool in pools if pool.node_name == row.name and pool.provider_kind != "DISKLESS"]
     return Node(
         name=row.name,
@@ -158,10 +160,10 @@ def _node(row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, known
         takes_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
         pools={pool.storage_pool_name: _pool(pool) for pool in with_disks},
         satellite=satellite,
-        in_kubernetes=known is not None,
-        ready=known is not None and known.ready,
-        down_since=known.down_since if known else None,
-        registered_at=known.created_at if known else None,
+        in_kubernetes=kubernetes is not None,
+        ready=kubernetes is not None and kubernetes.ready,
+        down_since=kubernetes.down_since if kubernetes else None,
+        registered_at=kubernetes.created_at if kubernetes else None,
     )
 
 
@@ -208,7 +210,8 @@ def _volume(
 ) -> Volume:
     replicated = all(replica.uses_drbd for replica in replicas)
     levels = (definition.props, group.props, defaults)
-    actions = [_first(user.evacuation_action, *(level.evacuation_action for level in levels)) for user in users]
+    inherited_action = _most_specific(*(level.evacuation_action for level in levels))
+    actions = [_most_specific(user.evacuation_action, inherited_action) for user in users]
     return Volume(
         resource=definition.name,
         claim=users[0].claim if users else "",
@@ -217,8 +220,8 @@ def _volume(
         replicated=replicated,
         replicas=replicas,
         allowed_pools=frozenset(group.pools),
-        balanced=_first(*(level.balancing for level in levels)) != "false",
-        forces_sync=_first(*(level.initial_sync for level in levels)) == "true",
+        balanced=_most_specific(*(level.balancing for level in levels)) != "false",
+        forces_sync=_most_specific(*(level.initial_sync for level in levels)) == "true",
         deleted_by_evacuation="delete" in actions,
     )
 
@@ -239,7 +242,7 @@ def _without_replicas(user: _PersistentVolume) -> Volume:
     )
 
 
-def _first(*values: str | None) -> str:
+def _most_specific(*values: str | None) -> str:
     """Return the value of the most specific level that sets a property, in lower case."""
     return next((value.lower() for value in values if value), "")
 
