@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from guards.output.journal import Journal
 
 NODE_NAME = "CAPI_ROLLOUT_NODE_NAME"
-ENDED_BY = (signal.SIGTERM, signal.SIGINT)
-LONGEST_GOODBYE = 3.0
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+SHUTDOWN_TIMEOUT = 3.0
 """Timeout in seconds for printing the status message and revoking permits after a signal.
 
 Stdout may be a pipe without a reader, and the API server may not answer.
@@ -35,17 +35,19 @@ def main(argv: list[str] | None = None) -> int:
     """Run the step and return its exit code. The log goes to stdout, and a bug's traceback to stderr."""
     stop = threading.Event()
     ended: SimpleQueue[int | BaseException] = SimpleQueue()
-    journal, argv = None, sys.argv[1:] if argv is None else argv
+    journal = None
+    if argv is None:
+        argv = sys.argv[1:]
     try:
         _on_signal(_interrupt)
         journal = _journal()
         work = (argv, journal, stop, ended)
         threading.Thread(target=_work, args=work, name="step", daemon=True).start()
         result = ended.get()
-        _on_signal(_too_late)
+        _on_signal(_ignore_signal)
     except Interrupted as interrupted:
         stop.set()
-        code = _goodbye(journal or _journal(), interrupted.args[0])
+        code = _report_signal(journal or _journal(), interrupted.args[0])
         from guards.start import revoke_after_signal
 
         revoke_after_signal(argv)
@@ -73,7 +75,7 @@ def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
     return start(argv, journal, stop)
 
 
-def _goodbye(journal: "Journal", number: int) -> int:
+def _report_signal(journal: "Journal", number: int) -> int:
     """Report that signal `number` interrupted the step, and return the exit code.
 
     Nothing is reported if the step has already printed its status message. If reporting takes too long, the process
@@ -85,9 +87,9 @@ def _goodbye(journal: "Journal", number: int) -> int:
 
     code = Exit.CTRL_C if number == signal.SIGINT else Exit.INTERRUPTED
     sentence = f"interrupted by {signal.Signals(number).name}; it is safe to retry"
-    at_the_latest = threading.Timer(LONGEST_GOODBYE, os._exit, (int(code),))
-    at_the_latest.daemon = True
-    at_the_latest.start()
+    forced_exit = threading.Timer(SHUTDOWN_TIMEOUT, os._exit, (int(code),))
+    forced_exit.daemon = True
+    forced_exit.start()
     return int(journal.end(ServerClock().now(), Result(code, sentence)).exit)
 
 
@@ -99,21 +101,21 @@ def _journal() -> "Journal":
 
 
 def _on_signal(handler: "signal._HANDLER") -> None:
-    for number in ENDED_BY:
+    for number in STOP_SIGNALS:
         signal.signal(number, handler)
 
 
 def _interrupt(number: int, _frame: FrameType | None) -> NoReturn:
-    _on_signal(_too_late)  # a second signal must not interrupt the final status message
+    _on_signal(_ignore_signal)  # a second signal must not interrupt the final status message
     raise Interrupted(number)
 
 
-def _too_late(_number: int, _frame: FrameType | None) -> None:
+def _ignore_signal(_number: int, _frame: FrameType | None) -> None:
     pass
 
 
 if __name__ == "__main__":
-    ended_with = main()
+    exit_code = main()
     sys.stdout.flush()
     # Not sys.exit: interpreter shutdown waits for locks, and an interrupted step may hold one forever.
-    os._exit(ended_with)
+    os._exit(exit_code)

@@ -5,7 +5,6 @@ Precedence: flag, file, environment, default.
 
 import argparse
 import json
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -32,6 +31,7 @@ from guards.parameters import (
     SubmitParameters,
     VerdictParameters,
 )
+from guards.shared.check_specs import escape_substitutions
 from guards.shared.text import described, did_you_mean
 
 VERBS = {
@@ -49,8 +49,10 @@ VERBS = {
 }
 
 _FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Parameters.model_fields))
+_FLAG_BY_NAME = {knob.name: knob for knob in _FLAGS}
 
 Model = TypeVar("Model", bound=BaseModel)
+StepParameters = Parameters | BackstopParameters | RoundParameters | SubmitParameters | VerdictParameters
 
 DEFAULTS = "defaults"
 """The YAML key for default settings in the `siteValues` parameter.
@@ -91,7 +93,7 @@ class Command:
     """A parsed command line: the verb, its parameters, and the kubeconfig and context (None for kubectl's defaults)."""
 
     verb: str
-    parameters: Parameters | BackstopParameters | RoundParameters | SubmitParameters | VerdictParameters
+    parameters: StepParameters
     """The parameters of the subcommand (`verb`). `backstop`, `round`, `submit` and `verdict` have their own classes."""
     kubeconfig: str | None
     context: str | None
@@ -104,29 +106,38 @@ class _Parser(argparse.ArgumentParser):
 
 def read_command(argv: list[str], environment: Mapping[str, str]) -> Command:
     """Parse the command line, parameter file and environment. Raise BadInput, or SystemExit(0) for --help."""
-    given = vars(_parser().parse_args(argv))
-    verb = given["verb"]
-    if verb in ("round", "submit", "verdict"):
-        own = read_file(Path(given["file"])) if given["file"] else {}
-        if verb == "submit":
-            return Command(verb, read_submit_parameters(own), given["kubeconfig"], given["context"])
-        if verb == "verdict":
-            return Command(verb, _read(own, VerdictParameters, VERDICT_KNOBS), given["kubeconfig"], given["context"])
-        return Command(verb, _read(own, RoundParameters, ROUND_KNOBS), given["kubeconfig"], given["context"])
-    knobs = BACKSTOP_KNOBS if verb == "backstop" else KNOBS
-    foreign = [knob.flag for knob in _FLAGS if given[knob.field] is not None and knob.field not in _fields(knobs)]
+    arguments = vars(_parser().parse_args(argv))
+    verb = arguments["verb"]
+    parameters: StepParameters
+    if verb == "submit":
+        parameters = read_submit_parameters(_file_values(arguments))
+    elif verb == "verdict":
+        parameters = _validate(_file_values(arguments), VerdictParameters, VERDICT_KNOBS)
+    elif verb == "round":
+        parameters = _validate(_file_values(arguments), RoundParameters, ROUND_KNOBS)
+    elif verb == "backstop":
+        parameters = _validate(_all_values(arguments, environment, BACKSTOP_KNOBS), BackstopParameters, BACKSTOP_KNOBS)
+    else:
+        parameters = read_parameters(_all_values(arguments, environment, KNOBS))
+    return Command(verb, parameters, arguments["kubeconfig"], arguments["context"])
+
+
+def _file_values(arguments: Mapping[str, Any]) -> dict[str, str]:
+    return read_file(Path(arguments["file"])) if arguments["file"] else {}
+
+
+def _all_values(
+    arguments: Mapping[str, Any], environment: Mapping[str, str], knobs: tuple[ParameterSpec, ...]
+) -> dict[str, str]:
+    """Merge the environment, the file and the flags. Raise BadInput for a flag of another verb."""
+    allowed = {knob.field for knob in knobs}
+    passed = [knob for knob in _FLAGS if arguments[knob.field] is not None]
+    foreign = ", ".join(knob.flag for knob in passed if knob.field not in allowed)
     if foreign:
-        raise BadInput(f"{', '.join(foreign)}: not a flag of {verb}; python -m guards --help lists verbs and flags")
-    texts = {knob.name: environment[knob.env] for knob in knobs if knob.env in environment}
-    if given["file"]:
-        texts |= read_file(Path(given["file"]))
-    texts |= {knob.name: given[knob.field] for knob in knobs if given[knob.field] is not None}
-    parameters = _read(texts, BackstopParameters, knobs) if verb == "backstop" else read_parameters(texts)
-    return Command(verb, parameters, given["kubeconfig"], given["context"])
-
-
-def _fields(knobs: tuple[ParameterSpec, ...]) -> set[str]:
-    return {knob.field for knob in knobs}
+        raise BadInput(f"{foreign}: not a flag of {arguments['verb']}; python -m guards --help lists verbs and flags")
+    from_environment = {knob.name: environment[knob.env] for knob in knobs if knob.env in environment}
+    from_flags = {knob.name: arguments[knob.field] for knob in passed}
+    return from_environment | _file_values(arguments) | from_flags
 
 
 def read_parameters(texts: Mapping[str, str]) -> Parameters:
@@ -134,7 +145,7 @@ def read_parameters(texts: Mapping[str, str]) -> Parameters:
 
     Raise BadInput that lists each invalid parameter with its actual and expected value.
     """
-    return _read(filled_in(texts), Parameters, KNOBS)
+    return _validate(filled_in(texts), Parameters, KNOBS)
 
 
 def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
@@ -142,26 +153,26 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
 
     `cluster` is NAME or NAMESPACE/NAME, and must be one of `clusters`. An empty run parameter keeps its default.
     """
-    own = dict(texts)
-    namespace, name = find_cluster(own.pop("cluster", ""), own.pop("clusters", "").split(","))
+    inputs = dict(texts)
+    namespace, name = find_cluster(inputs.pop("cluster", ""), inputs.pop("clusters", "").split(","))
     arguments = {"clusterName": name, "clusterNamespace": namespace}
     for knob in ASKED:
-        if value := own.pop(knob.name, ""):
+        if value := inputs.pop(knob.name, ""):
             arguments.setdefault(knob.name, value)
     read_parameters(arguments)
-    return _read({**own, "arguments": arguments}, SubmitParameters, SUBMIT_KNOBS)
+    return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_KNOBS)
 
 
 def find_cluster(wanted: str, listed: Sequence[str]) -> tuple[str, str]:
     """Return the namespace and the name of the one listed NAMESPACE/NAME that `wanted` means. Raise BadInput."""
-    names = [each.partition("/")[2] for each in listed]
-    found = [each for each, name in zip(listed, names, strict=True) if wanted and wanted in (each, name)]
-    if not found:
+    names = [cluster.partition("/")[2] for cluster in listed]
+    matching = [cluster for cluster, name in zip(listed, names, strict=True) if wanted and wanted in (cluster, name)]
+    if not matching:
         hint = did_you_mean(wanted, listed if "/" in wanted else names) or ". Next: add it to `clusters`"
         raise BadInput(f"cluster {described(wanted)} is not in the config file{hint}")
-    if len(found) > 1:
-        raise BadInput(f"there are several clusters {wanted}. Next: pass one of {', '.join(found)}")
-    namespace, _, name = found[0].partition("/")
+    if len(matching) > 1:
+        raise BadInput(f"there are several clusters {wanted}. Next: pass one of {', '.join(matching)}")
+    namespace, _, name = matching[0].partition("/")
     return namespace, name
 
 
@@ -181,13 +192,13 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
         ) from error
     cluster = f"{texts.get('clusterNamespace', 'default')}/{texts.get('clusterName')}"
     values = known.get("", {}) | known.get(cluster, {})
-    return {**texts, **{name: value for name, value in values.items() if not texts.get(name)}}
+    defaults = {name: value for name, value in values.items() if not texts.get(name)}
+    return {**texts, **defaults}
 
 
 @lru_cache(maxsize=4)
 def read_site_values(text: str) -> dict[str, dict[str, str]]:
-    """Parse the `siteValues` parameter, which carries the run parameters from the config file. Raise ValueError if it
-    is invalid.
+    """Parse the `siteValues` parameter, which carries the run parameters from the config file. Raises ValueError.
 
     Return each cluster's values under the key NAMESPACE/NAME, and the defaults for all clusters under "". `text` is the
     YAML that `export` writes. Earlier releases wrote JSON that already has this shape, which is accepted too.
@@ -198,20 +209,17 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
 
     try:
         document = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a SafeLoader
-        return _SITE_VALUES.validate_python(
-            {
-                "" if cluster == DEFAULTS else cluster: {name: _as_text(name, value) for name, value in own.items()}
-                for cluster, own in document.items()
-            },
-            strict=True,
-        )
+        by_cluster = {}
+        for cluster, settings in document.items():
+            key = "" if cluster == DEFAULTS else cluster
+            by_cluster[key] = {name: _as_text(name, value) for name, value in settings.items()}
+        return _SITE_VALUES.validate_python(by_cluster, strict=True)
     except (yaml.YAMLError, AttributeError, TypeError, RecursionError) as error:
         raise ValueError(str(error)) from error
 
 
 def _as_text(name: str, value: Any) -> Any:
-    """Convert a list or mapping from `siteValues` (such as `windows` or `checks`) to the string form of that run
-    parameter.
+    """Convert a list or mapping from `siteValues`, such as `checks`, to the string form of that run parameter.
 
     Return any other value unchanged.
     """
@@ -220,7 +228,7 @@ def _as_text(name: str, value: Any) -> Any:
             return "; ".join(value)
         case "canary", dict():
             shared = value.get(DEFAULTS, {})
-            pools = {"" if pool == DEFAULTS else pool: shared | own for pool, own in value.items()}
+            pools = {"" if pool == DEFAULTS else pool: shared | settings for pool, settings in value.items()}
             return json.dumps(pools, separators=(",", ":"))
         case "hooks", dict():
             pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
@@ -228,8 +236,7 @@ def _as_text(name: str, value: Any) -> Any:
         case "storage" | "volumes", list():
             return json.dumps([_in_snake_case(entry) for entry in value], separators=(",", ":"))
         case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
-            text = json.dumps([_in_snake_case(check) for check in value])
-            return re.sub(r"\{(?=\{)|\$", lambda found: f"\\u{ord(found[0]):04x}", text)
+            return escape_substitutions(json.dumps([_in_snake_case(check) for check in value]))
     return value
 
 
@@ -237,7 +244,7 @@ def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
     return {to_snake(key): _in_snake_case(value) if key == "source" else value for key, value in part.items()}
 
 
-def _read(texts: Mapping[str, Any], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
+def _validate(texts: Mapping[str, Any], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
     contract = texts.get("contract", CONTRACT)
     if contract not in (CONTRACT, ENFORCING_CONTRACT):
         raise BadInput(
@@ -255,7 +262,7 @@ def _read(texts: Mapping[str, Any], model: type[Model], knobs: tuple[ParameterSp
     try:
         return model.model_validate(texts)
     except ValidationError as error:
-        raise BadInput("; ".join(_sentence(detail) for detail in error.errors())) from error
+        raise BadInput("; ".join(_error_message(detail) for detail in error.errors())) from error
 
 
 def read_file(path: Path) -> dict[str, str]:
@@ -266,10 +273,7 @@ def read_file(path: Path) -> dict[str, str]:
         raise BadInput(f"parameter file {path}: {error.strerror}") from error
     except ValueError as error:
         raise BadInput(f"parameter file {path}: is not JSON ({error})") from error
-    shape = isinstance(rows, list) and all(
-        isinstance(row, dict) and isinstance(row.get("name"), str) and isinstance(row.get("value"), str) for row in rows
-    )
-    if not shape:
+    if not isinstance(rows, list) or not all(_is_parameter(row) for row in rows):
         raise BadInput(f'parameter file {path}: expected [{{"name": "clusterName", "value": "homelab"}}, …]')
     texts = {row["name"]: row["value"] for row in rows}
     if len(texts) != len(rows):
@@ -277,11 +281,15 @@ def read_file(path: Path) -> dict[str, str]:
     return texts
 
 
-def _sentence(detail: Mapping[str, object]) -> str:
+def _is_parameter(row: object) -> bool:
+    return isinstance(row, dict) and isinstance(row.get("name"), str) and isinstance(row.get("value"), str)
+
+
+def _error_message(detail: Mapping[str, object]) -> str:
     """Format one pydantic error, as in `clusterName (--cluster-name): is required`."""
     where = detail["loc"]
     name = str(where[0]) if isinstance(where, tuple) and where else "parameters"
-    knob = _KNOB.get(name)
+    knob = _FLAG_BY_NAME.get(name)
     label = f"{name} ({knob.flag})" if knob else name
     if detail["type"] == "missing":
         return f"{label}: is required"
@@ -291,14 +299,12 @@ def _sentence(detail: Mapping[str, object]) -> str:
     return f"{label}: {expected}{seen}"
 
 
-_KNOB: dict[str, ParameterSpec] = {knob.name: knob for knob in _FLAGS}
-
-
 def _parser() -> argparse.ArgumentParser:
+    verbs = "".join(f"  {verb:<14} {summary}\n" for verb, summary in VERBS.items())
     parser = _Parser(
         prog="python -m guards",
         description="Run one step of the rollout workflow. Outside a Workflow, only `backstop` writes to the cluster.",
-        epilog="verbs:\n" + "".join(f"  {verb:<14} {what}\n" for verb, what in VERBS.items()) + "\n" + EXAMPLES,
+        epilog=f"verbs:\n{verbs}\n{EXAMPLES}",
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
     )

@@ -1,12 +1,11 @@
-"""The definitions of a run's parameters, each with its Workflow parameter name, flag, environment variable, default and
-help.
+"""A run's parameters, each with its name in the Workflow, flag, environment variable, default and help.
 
 `KNOBS` lists them all. It is the source of the WorkflowTemplate's arguments, the flags of `python -m guards` and
 `capi-rollout submit`, the environment variable names and the table in docs/cli.md.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
@@ -137,6 +136,10 @@ def _names(value: object) -> object:
     return tuple(value.split(",")) if isinstance(value, str) else value
 
 
+def _optional_names(value: object) -> object:
+    return _names(value or ())
+
+
 def _machine_names(value: object) -> object:
     """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
     return tuple(dict.fromkeys(value.replace(",", " ").split())) if isinstance(value, str) else value
@@ -147,10 +150,11 @@ def _condition_types(value: object) -> object:
 
     Spaces and duplicates are ignored, but an empty entry between commas is an error.
     """
+    names = value
     if isinstance(value, str):
-        names: object = tuple(dict.fromkeys(name.strip() for name in value.split(","))) if value.strip() else ()
-    else:
-        names = value
+        if not value.strip():
+            return ()
+        names = tuple(dict.fromkeys(name.strip() for name in value.split(",")))
     if isinstance(names, tuple) and not all(_is_required_condition(str(name)) for name in names):
         raise ValueError(
             f"{value!r} is not a list of condition types (as StorageSettled,example.com/Quiet); "
@@ -170,56 +174,26 @@ def required_of(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
     return tuple(dict.fromkeys(kind for prefix, _, kind in parts if prefix in ("", scope)))
 
 
-def _windows(text: str) -> str:
-    parse_windows(text)
-    return text
+def _parses_with(parse: Callable[[str], object]) -> AfterValidator:
+    """Return a validator that keeps a parameter as text, and rejects it if `parse` raises ValueError."""
+
+    def validate(text: str) -> str:
+        parse(text)
+        return text
+
+    return AfterValidator(validate)
 
 
-def _checks(text: str) -> str:
-    decode(text)
-    return text
-
-
-def _canary(text: str) -> str:
-    parse_canary(text)
-    return text
-
-
-def _hooks(text: str) -> str:
-    parse_hooks(text)
-    return text
-
-
-def _storage(text: str) -> str:
-    parse_storage(text)
-    return text
-
-
-def _volumes(text: str) -> str:
-    parse_volumes(text)
-    return text
-
-
-def _trials(text: str) -> str:
-    parse_trials(text)
-    return text
-
-
-def _probes(text: str) -> str:
-    parse_probes(text)
-    return text
-
-
-Waivers = Annotated[
-    tuple[Annotated[str, AfterValidator(valid_waiver)], ...], BeforeValidator(lambda value: _names(value or ()))
-]
-HooksText = Annotated[str, AfterValidator(_hooks)]
-CanaryText = Annotated[str, AfterValidator(_canary)]
+Texts = Annotated[tuple[str, ...], BeforeValidator(_optional_names)]
+Waiver = Annotated[str, AfterValidator(valid_waiver)]
+Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_optional_names)]
+HooksText = Annotated[str, _parses_with(parse_hooks)]
+CanaryText = Annotated[str, _parses_with(parse_canary)]
 Name = Annotated[str, AfterValidator(_name)]
 ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
 Names = Annotated[tuple[Name, ...], BeforeValidator(_names)]
 OptionalName = Annotated[str, AfterValidator(_optional_name)]
-PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(lambda value: _names(value or ()))]
+PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_optional_names)]
 MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_machine_names)]
 Count = Annotated[int, BeforeValidator(_count)]
 Switch = Annotated[bool, BeforeValidator(_boolean)]
@@ -232,6 +206,11 @@ _knob: Any = Field
 
 The default is validated like any value that the Workflow passes.
 """
+
+
+def _template_knob(default: str, **options: Any) -> Any:
+    """Return a field that the WorkflowTemplate sets itself, so that it is no argument of a run."""
+    return _knob(default, json_schema_extra={"own": True}, **options)
 
 
 class Parameters(BaseModel):
@@ -314,89 +293,58 @@ class Parameters(BaseModel):
         "a check fails. Implies acknowledge.",
     )
 
-    site_values: str = _knob(
+    site_values: str = _template_knob(
         "",
         description="Defaults for empty parameters, as YAML or JSON: Cluster namespace/name -> parameter -> value. "
         "The key `defaults` (in JSON, the empty key) applies to all Clusters.",
-        json_schema_extra={"own": True},
     )
-    notify: Notify = _knob(Notify.NOBODY, description="Notification receiver type.", json_schema_extra={"own": True})
-    notify_secret: OptionalName = _knob(
-        "", description="Secret that holds the receiver's URL.", json_schema_extra={"own": True}
+    notify: Notify = _template_knob(Notify.NOBODY, description="Notification receiver type.")
+    notify_secret: OptionalName = _template_knob("", description="Secret that holds the receiver's URL.")
+    windows: Annotated[str, _parses_with(parse_windows)] = _template_knob(
+        "", description="Maintenance windows. Enforce mode grants permits only inside them."
     )
-    windows: Annotated[str, AfterValidator(_windows)] = _knob(
-        "",
-        description="Maintenance windows. Enforce mode grants permits only inside them.",
-        json_schema_extra={"own": True},
+    enforce: Switch = _template_knob("false", description="Grant permits for the Cluster's admission gate.")
+    control_plane_provider: Name = _template_knob(
+        "talos", description="The controlPlaneProvider that the Cluster's RBAC, trigger and gate were exported for."
     )
-    enforce: Switch = _knob(
-        "false", description="Grant permits for the Cluster's admission gate.", json_schema_extra={"own": True}
+    worker_order: PoolNames = _template_knob(
+        "", description="Enforce mode: comma-separated MachineDeployments in rollout order. Others follow by name."
     )
-    control_plane_provider: Name = _knob(
-        "talos",
-        description="The controlPlaneProvider that the Cluster's RBAC, trigger and gate were exported for.",
-        json_schema_extra={"own": True},
+    sync_period: Duration = _template_knob(
+        "0s", description="Enforce mode: the controllers' --sync-period, for estimates and messages. 0s: unknown."
     )
-    worker_order: PoolNames = _knob(
-        "",
-        description="Enforce mode: comma-separated MachineDeployments in rollout order. Others follow by name.",
-        json_schema_extra={"own": True},
+    exempt: Texts = _template_knob(
+        "", description="Comma-separated pools that are not gated: control-plane, or workers/NAME."
     )
-    sync_period: Duration = _knob(
-        "0s",
-        description="Enforce mode: the controllers' --sync-period, for estimates and messages. 0s: unknown.",
-        json_schema_extra={"own": True},
+    canary: CanaryText = _template_knob("", description="Enforce mode: soak times and approval stops, as JSON by pool.")
+    checks: Annotated[str, _parses_with(decode)] = _template_knob(
+        "", description="Enforce mode: health checks, as JSON."
     )
-    exempt: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
-        "",
-        description="Comma-separated pools that are not gated: control-plane, or workers/NAME.",
-        json_schema_extra={"own": True},
+    hooks: HooksText = _template_knob("", description="Enforce mode: the names of hooks, as JSON by pool and phase.")
+    storage: Annotated[str, _parses_with(parse_storage)] = _template_knob(
+        "", description="Enforce mode: the storage systems, as JSON."
     )
-    canary: CanaryText = _knob(
-        "", description="Enforce mode: soak times and approval stops, as JSON by pool.", json_schema_extra={"own": True}
+    volumes: Annotated[str, _parses_with(parse_volumes)] = _template_knob(
+        "", description="Enforce mode: what protects the other volumes, as JSON."
     )
-    checks: Annotated[str, AfterValidator(_checks)] = _knob(
-        "", description="Enforce mode: health checks, as JSON.", json_schema_extra={"own": True}
+    all_volumes: Switch = _template_knob(
+        "false", description="Enforce mode: the probe `localVolumes` also holds a run for unknown drivers."
     )
-    hooks: HooksText = _knob(
-        "", description="Enforce mode: the names of hooks, as JSON by pool and phase.", json_schema_extra={"own": True}
+    preconditions: Annotated[str, _parses_with(parse_probes)] = _template_knob(
+        "", description="Enforce mode: comma-separated probes to run before a permit."
     )
-    storage: Annotated[str, AfterValidator(_storage)] = _knob(
-        "", description="Enforce mode: the storage systems, as JSON.", json_schema_extra={"own": True}
+    reboot_freed: Switch = _template_knob(
+        "false", description="Enforce mode: reboot each freed Sidero host that has no power management."
     )
-    volumes: Annotated[str, AfterValidator(_volumes)] = _knob(
-        "", description="Enforce mode: what protects the other volumes, as JSON.", json_schema_extra={"own": True}
+    waive: Waivers = _template_knob("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
+    deadline: Duration = _template_knob(
+        "0s", description="Fail the run after this much time outside deliberate waits. 0s leaves the deadline to Argo."
     )
-    all_volumes: Switch = _knob(
-        "false",
-        description="Enforce mode: the probe `localVolumes` also holds a run for unknown drivers.",
-        json_schema_extra={"own": True},
-    )
-    preconditions: Annotated[str, AfterValidator(_probes)] = _knob(
-        "", description="Enforce mode: comma-separated probes to run before a permit.", json_schema_extra={"own": True}
-    )
-    reboot_freed: Switch = _knob(
-        "false",
-        description="Enforce mode: reboot each freed Sidero host that has no power management.",
-        json_schema_extra={"own": True},
-    )
-    waive: Waivers = _knob(
-        "", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.", json_schema_extra={"own": True}
-    )
-    deadline: Duration = _knob(
-        "0s",
-        description="Fail the run after this much time outside deliberate waits. 0s leaves the deadline to Argo.",
-        json_schema_extra={"own": True},
-    )
-    contract: str = _knob(
-        CONTRACT, description="Contract version of the WorkflowTemplate.", json_schema_extra={"own": True}
-    )
-    workflow_name: OptionalName = _knob("", description="Name of this Workflow.", json_schema_extra={"own": True})
-    workflow_namespace: OptionalName = _knob(
-        "", description="Namespace of this Workflow.", json_schema_extra={"own": True}
-    )
-    workflow_uid: str = _knob("", max_length=64, description="UID of this Workflow.", json_schema_extra={"own": True})
-    node_name: OptionalName = _knob("", description="Node that runs this pod.", json_schema_extra={"own": True})
+    contract: str = _template_knob(CONTRACT, description="Contract version of the WorkflowTemplate.")
+    workflow_name: OptionalName = _template_knob("", description="Name of this Workflow.")
+    workflow_namespace: OptionalName = _template_knob("", description="Namespace of this Workflow.")
+    workflow_uid: str = _template_knob("", max_length=64, description="UID of this Workflow.")
+    node_name: OptionalName = _template_knob("", description="Node that runs this pod.")
 
     @property
     def acknowledges(self) -> bool:
@@ -426,23 +374,27 @@ MAY_PING = "may-ping"
 """The output with which a step of the backstop says that it has neither failed nor left anything unannounced."""
 
 
+_VERB_CONFIG = ConfigDict(
+    frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
+)
+"""The settings of the models below. A pod needs at most one of them, so each is built on first use."""
+
+
 class BackstopParameters(BaseModel):
     """The parameters of the periodic resync (`backstop`). An invalid value raises `pydantic.ValidationError`."""
 
-    model_config = ConfigDict(
-        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
-    )
+    model_config = _VERB_CONFIG
 
     namespaces: Names = Field(description="Comma-separated namespaces that contain Clusters.")
-    control_planes: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
+    control_planes: Texts = _knob(
         "",
         validate_default=True,
         description="Comma-separated NAMESPACE/KIND of the control planes, or `none`. Empty: each TalosControlPlane.",
     )
-    skip_clusters: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
+    skip_clusters: Texts = _knob(
         "", validate_default=True, description="Comma-separated NAMESPACE/NAME of the Clusters with `trigger: false`."
     )
-    clusters: Annotated[tuple[str, ...], BeforeValidator(lambda value: _names(value or ()))] = _knob(
+    clusters: Texts = _knob(
         "",
         validate_default=True,
         description="Comma-separated NAMESPACE/NAME of the Clusters to compare with the record in their Lease.",
@@ -468,9 +420,7 @@ class RoundParameters(BaseModel):
     invalid value raises `pydantic.ValidationError`.
     """
 
-    model_config = ConfigDict(
-        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
-    )
+    model_config = _VERB_CONFIG
 
     cluster_name: Name
     cluster_namespace: Name
@@ -488,14 +438,14 @@ class RoundParameters(BaseModel):
 class VerdictParameters(BaseModel):
     """The parameters of `python -m guards verdict`. An invalid value raises `pydantic.ValidationError`."""
 
-    model_config = ConfigDict(
-        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
-    )
+    model_config = _VERB_CONFIG
 
     cluster_name: Name
     cluster_namespace: Name
     call: str = Field(description="The trials to wait for, with their values.")
-    trials: Annotated[str, AfterValidator(_trials)] = Field(description="All trials of the WorkflowTemplate, as JSON.")
+    trials: Annotated[str, _parses_with(parse_trials)] = Field(
+        description="All trials of the WorkflowTemplate, as JSON."
+    )
     drill: Switch = Field(description="Whether the Workflow is a drill, not a run.")
     contract: str = CONTRACT
     workflow_name: OptionalName
@@ -506,9 +456,7 @@ class VerdictParameters(BaseModel):
 class SubmitParameters(BaseModel):
     """The parameters of `python -m guards submit`, a step of a user's own Workflow."""
 
-    model_config = ConfigDict(
-        frozen=True, extra="forbid", alias_generator=to_camel, populate_by_name=True, defer_build=True
-    )
+    model_config = _VERB_CONFIG
 
     arguments: dict[str, str] = Field(description="The validated arguments of the run, with its Cluster.")
     node: str = Field(min_length=1, description="The full name of the step's Argo node.")
@@ -577,15 +525,15 @@ ASKED = tuple(knob for knob in KNOBS if not knob.own)
 """The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
 
 
-def as_texts(given: object) -> dict[str, str]:
+def as_texts(parameters: object) -> dict[str, str]:
     """Return a Python caller's run parameters in workflow syntax. Raise ValueError for an unknown name or type."""
-    if given is None:
+    if parameters is None:
         return {}
-    if not isinstance(given, Mapping):
-        raise ValueError(f"parameters is {described(given)}, expected a mapping of names to values")
+    if not isinstance(parameters, Mapping):
+        raise ValueError(f"parameters is {described(parameters)}, expected a mapping of names to values")
     known = [knob.name for knob in ASKED]
     texts = {}
-    for name, value in given.items():
+    for name, value in parameters.items():
         if name not in known:
             raise ValueError(f"unknown parameter {described(name)}{did_you_mean(str(name), known)}")
         if not isinstance(value, str | int):

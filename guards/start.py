@@ -88,6 +88,7 @@ def _client(command: Command, stop: threading.Event) -> Client:
 
 
 def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
+    """Run the verb. Imports are local throughout this module, so that a pod loads only what its verb needs."""
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
         from guards.runner.backstop import run_backstop
@@ -108,18 +109,28 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
 
         tools = _tools(parameters, client, stop)
         checks = evaluations(parameters, client.connection, tools.secrets)
-        return int(Drill(client, client, parameters, tools, checks, _receiver(parameters)).run(journal).exit)
-    machines = _machines(command.verb, parameters, client, stop)
+        drill = Drill(client, client, parameters, tools, checks, _receiver(parameters))
+        return int(drill.run(journal).exit)
+    environment = _environment(command.verb, parameters, client, journal, stop)
+    return int(run_step(command.verb, environment, parameters).exit)
+
+
+def _environment(
+    verb: str, parameters: Parameters, client: Client, journal: Journal, stop: threading.Event
+) -> Environment:
+    """Return the clients and monitors that this step of a run needs."""
+    machines = _machines(verb, parameters, client, stop)
     environment = Environment(client, client, journal, machines, _receiver(parameters))
-    if command.verb in (*SCOPES, WAIT) and parameters.checks:
+    supervises = verb in (*SCOPES, WAIT)
+    if supervises and parameters.checks:
         environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
         environment = replace(environment, tools=_tools(parameters, client, stop))
-    if command.verb in ("preflight", *SCOPES, WAIT):
+    if supervises or verb == "preflight":
         environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
-    if command.verb in (*SCOPES, WAIT) and parameters.compares_workloads:
+    if supervises and parameters.compares_workloads:
         environment = replace(environment, workloads=_workloads(parameters, client, environment.tools, stop))
-    return int(run_step(command.verb, environment, parameters).exit)
+    return environment
 
 
 def _end_progress(command: Command, code: int, client: Client, journal: Journal, stop: threading.Event) -> None:
@@ -133,10 +144,7 @@ def _end_progress(command: Command, code: int, client: Client, journal: Journal,
 
 
 def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
-    """Return a Talos client if this step may reboot or delete stuck machines, else None.
-
-    The client's code is imported only when needed.
-    """
+    """Return a Talos client if this step may reboot or delete stuck machines, else None."""
     if parameters.max_remediations == 0 or verb not in SCOPES:
         return None
     from guards.talos.client import TalosClient
@@ -146,16 +154,15 @@ def _machines(verb: str, parameters: Parameters, client: Client, stop: threading
 
 
 def _monitor(parameters: Parameters, client: Client) -> "Monitor":
-    """Create the health check monitor. The imports are local so that steps without checks do not load them."""
     from guards.checks.credentials import mounted
     from guards.checks.evaluator import Evaluator
     from guards.checks.monitor import Monitor
 
-    cluster, secrets = (parameters.cluster_namespace, parameters.cluster_name), mounted(Path(SECRETS_FOLDER))
+    cluster = parameters.cluster_namespace, parameters.cluster_name
+    secrets = mounted(Path(SECRETS_FOLDER))
     checks = decode(parameters.checks)
-    return Monitor(
-        {each: Evaluator(each, *cluster, client.connection, secrets) for each in checks}, client, client.wake
-    )
+    evaluators = {check: Evaluator(check, *cluster, client.connection, secrets) for check in checks}
+    return Monitor(evaluators, client, client.wake)
 
 
 def _heartbeats(parameters: Parameters, client: Client, stop: threading.Event) -> Callable[[], Heartbeats | None]:

@@ -14,15 +14,17 @@ CAPI = "cluster.x-k8s.io"
 CONTROL_PLANE = "controlplane.cluster.x-k8s.io"
 BOOTSTRAP = "bootstrap.cluster.x-k8s.io"
 INFRASTRUCTURE = "infrastructure.cluster.x-k8s.io"
-SIDERO, METAL3 = "metal.sidero.dev", "metal3.io"
+SIDERO = "metal.sidero.dev"
+METAL3 = "metal3.io"
 ARGO = "argoproj.io"
 COORDINATION = "coordination.k8s.io"
 EVENTS = "events.k8s.io"
 GATE = "capi-rollout.github.io"
 
 READ = ("get", "list", "watch")
-LEASE_CREATE, LEASE_NAMED = ("create",), ("get", "update")
-"""The verbs that the steps use on Leases. `create` is separate because RBAC cannot restrict it to a name."""
+# The verbs that the steps use on Leases. `create` is separate because RBAC cannot restrict it to a name.
+LEASE_CREATE = ("create",)
+LEASE_NAMED = ("get", "update")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,8 +67,9 @@ EVENT = Kind("Event", EVENTS, "events", ("v1",))
 SECRET = Kind("Secret", "", "secrets", ("v1",))
 CLAIM = Kind("PersistentVolumeClaim", "", "persistentvolumeclaims", ("v1",))
 TALOS_PROVIDER = Kind("Deployment", "apps", "deployments", ("v1",))
-TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME = "cabpt-system", "cabpt-controller-manager"
-"""Where the Talos bootstrap provider's manifests put its Deployment."""
+# Where the Talos bootstrap provider's manifests put its Deployment.
+TALOS_PROVIDER_NAMESPACE = "cabpt-system"
+TALOS_PROVIDER_NAME = "cabpt-controller-manager"
 ENDPOINT_SLICE = Kind("EndpointSlice", "discovery.k8s.io", "endpointslices", ("v1",))
 ROLLOUT_PERMIT = Kind("RolloutPermit", GATE, "rolloutpermits", ("v1alpha1",))
 
@@ -107,7 +110,9 @@ def pluralized(kind: str) -> str:
     name = kind.lower()
     if re.search(r"(s|x|z|ch|sh)$", name):
         return f"{name}es"
-    return f"{name[:-1]}ies" if re.search(r"[^aeiou]y$", name) else f"{name}s"
+    if re.search(r"[^aeiou]y$", name):
+        return f"{name[:-1]}ies"
+    return f"{name}s"
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,13 +130,18 @@ class Rule:
 
         If the rule lists resource names, the request must name one of them.
         """
-        meant = not self.names or name in self.names
-        return meant and group == self.group and resource in self.resources and verb in self.verbs
+        if self.names and name not in self.names:
+            return False
+        return group == self.group and resource in self.resources and verb in self.verbs
 
 
 def rules_for(kinds: tuple[Kind, ...], verbs: tuple[str, ...]) -> tuple[Rule, ...]:
     """Return the RBAC rules that allow the verbs on these kinds, one per API group."""
-    plurals = {one.group: dict.fromkeys(kind.plural for kind in kinds if kind.group == one.group) for one in kinds}
+    plurals: dict[str, list[str]] = {}
+    for kind in kinds:
+        resources = plurals.setdefault(kind.group, [])
+        if kind.plural not in resources:
+            resources.append(kind.plural)
     return tuple(Rule(group, tuple(resources), verbs) for group, resources in plurals.items())
 
 
@@ -199,8 +209,9 @@ GUARDS_RULES = (_RESULTS, Rule(ARGO, (WORKFLOW.plural,), ("get",)), _TEMPLATE)
 SENSOR_RULES = (Rule(ARGO, (WORKFLOW.plural,), ("create",)),)
 """The RBAC rules that the Argo Events Sensor needs to create Workflows in their namespace."""
 
-EVENT_SOURCE_VERBS, BACKSTOP_VERBS = ("list", "watch"), ("get", "list")
-"""The RBAC verbs that the Argo EventSource and the backstop need on the objects of providers."""
+# The RBAC verbs that the Argo EventSource and the backstop need on the objects of providers.
+EVENT_SOURCE_VERBS = ("list", "watch")
+BACKSTOP_VERBS = ("get", "list")
 EVENT_SOURCE_RULES = rules_for((TALOS_CONTROL_PLANE,), EVENT_SOURCE_VERBS)
 
 BACKSTOP_RULES = (

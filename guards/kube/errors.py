@@ -84,10 +84,12 @@ class Malformed(KubeError):
 
     exit = Exit.CONTRACT
 
-    def __init__(self, what: str, problem: str = "", path: tuple[str, ...] = (), part: object = None) -> None:
-        """Create the error. `what` is the object or the whole message, `problem` the mismatch, and `path` the field.
+    def __init__(self, subject: str, problem: str = "", path: tuple[str, ...] = (), part: object = None) -> None:
+        """Create the error. `subject` is the object or the whole message, `problem` the mismatch, and `path` the field.
 
         `part` is the JSON object at which the path starts.
         """
-        super().__init__(f"{what}: {problem}" if problem else what)
-        self.problem, self.path, self.part = problem, path, part
+        super().__init__(f"{subject}: {problem}" if problem else subject)
+        self.problem = problem
+        self.path = path
+        self.part = part

@@ -18,8 +18,9 @@ MAX_SECONDS = 2**31 - 1
 
 def describe(item: Object) -> str:
     """Return `Kind namespace/name` for a message, with `?` for any missing part."""
-    found = item.get("metadata")
-    metadata = found if isinstance(found, dict) else {}
+    metadata = item.get("metadata")
+    if not isinstance(metadata, dict):
+        metadata = {}
     return f"{item.get('kind', '?')} {metadata.get('namespace', '?')}/{metadata.get('name', '?')}"
 
 
@@ -45,7 +46,9 @@ def at(item: Object, *path: str) -> Any:
 
 def _typed(item: Object, path: tuple[str, ...], kind: type, name: str) -> Any:
     value = at(item, *path)
-    if value is not None and (not isinstance(value, kind) or (kind is int and isinstance(value, bool))):
+    if value is None:
+        return None
+    if not isinstance(value, kind) or (kind is int and isinstance(value, bool)):  # in Python, a bool is an int
         raise malformed(item, f"{'.'.join(path)} is {str(value)[:80]!r}, expected {name}", path)
     return value
 
@@ -133,9 +136,9 @@ def instant(item: Object, *path: str) -> datetime | None:
 def created(item: Object) -> datetime:
     """Return the object's `metadata.creationTimestamp`. Raise Malformed if it is absent."""
     required(item, "metadata", "creationTimestamp")
-    found = instant(item, "metadata", "creationTimestamp")
-    assert found is not None
-    return found
+    created_at = instant(item, "metadata", "creationTimestamp")
+    assert created_at is not None
+    return created_at
 
 
 def spec_changed_at(item: Object) -> datetime | None:
@@ -185,11 +188,11 @@ def string_map(item: Object, which: str) -> dict[str, str]:
 
 def strings(item: Object, *path: str) -> dict[str, str]:
     """Return the map of strings at the path. Empty if it is absent."""
-    found = mapping(item, *path)
-    for key, value in found.items():
+    entries = mapping(item, *path)
+    for key, value in entries.items():
         if not isinstance(value, str):
             raise malformed(item, f"{'.'.join(path)}.{key} is {str(value)[:80]!r}, expected a string", path)
-    return found
+    return entries
 
 
 def selector(item: Object, *path: str) -> Selector:
@@ -215,5 +218,5 @@ class Owner(NamedTuple):
 
 
 def owner(item: Object) -> Owner:
-    found = controller(item) or {}
-    return Owner(text(found, "kind"), text(found, "uid"))
+    reference = controller(item) or {}
+    return Owner(text(reference, "kind"), text(reference, "uid"))

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from itertools import takewhile
 from typing import Any, cast
 
 from guards.core.history import Dropped, Ended, Event, MachineChanged, Reported, State, Waiting
@@ -41,9 +42,12 @@ def split_commands(message: str) -> tuple[str, tuple[str, ...]]:
     Truncated commands are dropped. This is not only for old releases: the current release also uses it to parse Argo's
     message for a step that left no outputs.
     """
-    found = _BRAKE.search(message)
-    reason = _BRAKE.sub(lambda brake: "." if message.startswith(" ", brake.end()) else "", message)
-    return reason, tuple(found[1].split("; ")) if found and found[1] else ()
+    brake = _BRAKE.search(message)
+    # Keep a full stop if another sentence follows.
+    reason = _BRAKE.sub(lambda match: "." if message.startswith(" ", match.end()) else "", message)
+    if brake is None or not brake[1]:
+        return reason, ()
+    return reason, tuple(brake[1].split("; "))
 
 
 def last_run(last: LastRun, stored: dict[str, Any]) -> LastRun:
@@ -75,17 +79,22 @@ def with_causes(result: Result) -> Result:
 
 
 def _cause(text: str, rule: str) -> Finding:
-    parts = clauses(text.removesuffix(".")) or [""]
-    parts = parts[: next((index for index, each in enumerate(parts) if index and _ADVICE.match(each)), len(parts))]
-    waiver = _WAIVER.search(text)
-    key = waiver[1] if waiver else Phase.AFTER_MACHINE.value if rule == "hook" and " stays open" in text else ""
-    gist = "" if waiver else parts[0] if rule else parts[0].partition(", waiting for ")[0]
-    return Finding(cast("RuleId", rule), "; ".join(parts), gist=gist, key=key)
+    first, *rest = clauses(text.removesuffix(".")) or [""]
+    before_advice = takewhile(lambda clause: not _ADVICE.match(clause), rest)
+    cause = Finding(cast("RuleId", rule), "; ".join([first, *before_advice]))
+    if waiver := _WAIVER.search(text):
+        return replace(cause, key=waiver[1])
+    if rule == "hook" and " stays open" in text:
+        return replace(cause, gist=first, key=Phase.AFTER_MACHINE.value)
+    if rule:
+        return replace(cause, gist=first)
+    return replace(cause, gist=first.partition(", waiting for ")[0])
 
 
 def rule_of(reason: str) -> str:
     """Return the rule that the reason of a suspension cites, or ""."""
-    return found[2] if (found := _FINDING.fullmatch(reason)) else ""
+    match = _FINDING.fullmatch(reason)
+    return match[2] if match else ""
 
 
 def memory(stored: Any) -> Any:
@@ -97,7 +106,9 @@ def memory(stored: Any) -> Any:
         return stored
     if "pins" in stored and "pinned" not in stored:
         stored = {**stored, "pinned": stored["pins"]}
-    return {**stored, "waits": list(map(_wait, stored["waits"]))} if isinstance(stored.get("waits"), list) else stored
+    if isinstance(stored.get("waits"), list):
+        stored = {**stored, "waits": [_wait(wait) for wait in stored["waits"]]}
+    return stored
 
 
 def _wait(stored: Any) -> Any:
@@ -116,29 +127,29 @@ def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tup
 
     A line without a time marks a gap.
     """
-    machines, at = _Machines.of([text for _, text in lines]), began
-    found: list[Event] = []
+    machines = _Machines.of([text for _, text in lines])
+    at = began
+    history: list[Event] = []
     for time, text in lines:
         at = time or at
         if time is None:
-            found.append(Dropped(at, MachineChanged.type, 0))
+            history.append(Dropped(at, MachineChanged.type, 0))
             machines.available.clear()
         elif ended := _EXIT.fullmatch(text):
             reason, commands = split_commands(ended[2])
             rule = _FINDING.fullmatch(reason.rstrip("."))
-            found.append(Ended(at, int(ended[1]), reason, commands, rule=rule[2] if rule else ""))
+            history.append(Ended(at, int(ended[1]), reason, commands, rule=rule[2] if rule else ""))
         else:
-            found += machines.read(at, text)
+            history += machines.read(at, text)
             if finding := _FINDING.fullmatch(text):
-                found.append(Reported(at, finding[2], finding[1]))
-    return found, sum(min(len(names), machines.replicas[scope]) for scope, names in machines.replaced.items())
+                history.append(Reported(at, finding[2], finding[1]))
+    replaced = sum(min(len(names), machines.replicas[scope]) for scope, names in machines.replaced.items())
+    return history, replaced
 
 
 @dataclass
 class _Machines:
-    """Infers machine states from the log lines of earlier releases, which name only the machines that are deleting or
-    not Ready.
-    """
+    """Infers machine states from log lines, which name only the machines that are deleting or not Ready."""
 
     scopes: set[str]
     rolled: set[str]
@@ -155,27 +166,34 @@ class _Machines:
 
     @classmethod
     def of(cls, lines: Sequence[str]) -> "_Machines":
-        counts = [found for line in lines if (found := _COUNTS.fullmatch(line))]
-        scopes, whole = {found["scope"] for found in counts}, "\n".join(lines)
-        lists = (*(found["deleting"] for found in counts), *_OUTDATED.findall(whole))
-        return cls(
-            scopes={"cluster"} & scopes or scopes,  # a shared budget lists the control plane twice
-            rolled={found["scope"] for found in counts if _names(found["deleting"])},
-            old={name for listed in lists for name in _names(listed)},
-            provisioned={
-                name for line in lines for name, why in _REASON.findall(line) if why.startswith(_PROVISIONING)
-            },
-        )
+        machines = cls(scopes=set(), rolled=set(), old=set(), provisioned=set())
+        for line in lines:
+            if counts := _COUNTS.fullmatch(line):
+                machines.scopes.add(counts["scope"])
+                if deleting := _names(counts["deleting"]):
+                    machines.rolled.add(counts["scope"])
+                    machines.old.update(deleting)
+            for name, reason in _REASON.findall(line):
+                if reason.startswith(_PROVISIONING):
+                    machines.provisioned.add(name)
+        for outdated in _OUTDATED.findall("\n".join(lines)):
+            machines.old.update(_names(outdated))
+        if "cluster" in machines.scopes:  # a shared budget lists the control plane twice
+            machines.scopes = {"cluster"}
+        return machines
 
     def read(self, at: datetime, line: str) -> Iterator[Event]:
-        if (counts := _COUNTS.fullmatch(line)) and counts["scope"] in self.scopes:
+        counts = _COUNTS.fullmatch(line)
+        if counts and counts["scope"] in self.scopes:
             yield from self._count(at, counts)
         elif unseen := _UNSEEN.fullmatch(line):
             for scope, states in self.states.items():
                 hidden = [name for name in _names(unseen[1]) if states.get(name) is State.DOWN]
-                yield from (self._change(at, scope, name, State.UNSEEN) for name in hidden)
+                for name in hidden:
+                    yield self._change(at, scope, name, State.UNSEEN)
         elif "waiting for" in line:
-            yield from (Waiting(at, name, reason.strip()) for name, reason in _REASON.findall(line))
+            for name, reason in _REASON.findall(line):
+                yield Waiting(at, name, reason.strip())
 
     def _count(self, at: datetime, counts: re.Match[str]) -> Iterator[Event]:
         """Yield the changes of state that a line of counts implies."""

@@ -32,21 +32,21 @@ whenever a machine makes progress.
 
 
 class Pace:
-    """A rate limiter with a burst of `at_once` and a sustained rate of `a_minute`.
+    """A rate limiter that allows `burst` requests at once, and `per_minute` in the long run.
 
     It never blocks, but reports the delay. Thread-safe. `now` returns monotonic seconds.
     """
 
-    def __init__(self, at_once: int, a_minute: float, now: Callable[[], float]) -> None:
-        self.allow(at_once, a_minute)
+    def __init__(self, burst: int, per_minute: float, now: Callable[[], float]) -> None:
+        self.allow(burst, per_minute)
         self._now = now
-        self._paid_until = float("-inf")
+        self._used_until = float("-inf")
         self._lock = threading.Lock()
 
-    def allow(self, at_once: int, a_minute: float) -> None:
+    def allow(self, burst: int, per_minute: float) -> None:
         """Set the burst size and the rate per minute for future requests."""
-        self._each = 60 / a_minute
-        self._ahead = (at_once - 1) * self._each
+        self._interval = 60 / per_minute
+        self._burst_seconds = (burst - 1) * self._interval
 
     def count(self) -> float:
         """Count one request against the rate limit, and return how many seconds it should be delayed.
@@ -55,14 +55,14 @@ class Pace:
         """
         with self._lock:
             now = self._now()
-            due = max(0.0, self._paid_until - self._ahead - now)
-            self._paid_until = max(self._paid_until, now) + self._each
-            return due
+            delay = max(0.0, self._used_until - self._burst_seconds - now)
+            self._used_until = max(self._used_until, now) + self._interval
+            return delay
 
     def owed(self) -> float:
         """Return the seconds to wait until the rate limit allows another request."""
-        return max(0.0, self._paid_until - self._ahead - self._now())
+        return max(0.0, self._used_until - self._burst_seconds - self._now())
 
     def forgive(self) -> None:
         """Reset the limiter, restoring the full burst."""
-        self._paid_until = float("-inf")
+        self._used_until = float("-inf")

@@ -14,7 +14,8 @@ from guards.kube.ports import Object
 
 def parse_records(item: Object) -> Records:
     """Parse the machine replacement records in a RolloutPermit's status. Raises Malformed."""
-    entries, roster = (mapping(item, "status", name) for name in ("replacements", "roster"))
+    entries = mapping(item, "status", "replacements")
+    roster = mapping(item, "status", "roster")
     return Records(
         replacements=tuple(_replacement(item, name, mapping(entries, name)) for name in entries),
         roster={pool: frozenset(text(roster, pool).split()) for pool in roster},
@@ -23,9 +24,11 @@ def parse_records(item: Object) -> Records:
 
 
 def _replacement(item: Object, name: str, entry: Object) -> Replacement:
-    opened_at, cause = instant(entry, "openedAt"), text(entry, "cause")
+    opened_at = instant(entry, "openedAt")
+    cause = text(entry, "cause")
     if opened_at is None:
         raise Malformed(f"{describe(item)}: status.replacements.{name} has no openedAt")
+    permitted = mapping(entry, "permitted")
     return Replacement(
         name=name,
         pool=required(entry, "pool"),
@@ -40,7 +43,7 @@ def _replacement(item: Object, name: str, entry: Object) -> Replacement:
         was_ready=flag(entry, "wasReady"),
         node_changed_at=instant(entry, "nodeChangedAt"),
         available_at=instant(entry, "availableAt"),
-        permitted=_departure(permitted) if (permitted := mapping(entry, "permitted")) else None,
+        permitted=_departure(permitted) if permitted else None,
         pending=tuple(map(_departure, items(entry, "pending"))),
         baseline=_baseline(mapping(entry, "baseline"), opened_at),
         checked=flag(entry, "checked"),
@@ -76,9 +79,12 @@ def _workload(entry: Object) -> Workload:
 
 def _departure(entry: Object) -> Departure:
     prepared = mapping(entry, "prepared")
-    node, addresses, version = (text(entry, name) for name in ("node", "addresses", "version"))
     return Departure(
-        required(entry, "machine"), node, addresses, version, {name: text(prepared, name) for name in prepared}
+        machine=required(entry, "machine"),
+        node=text(entry, "node"),
+        addresses=text(entry, "addresses"),
+        version=text(entry, "version"),
+        prepared={hook: text(prepared, hook) for hook in prepared},
     )
 
 
@@ -88,7 +94,7 @@ def record_fields(records: Records) -> Object:
     Replacements are stored in a map, so that a merge patch can remove one.
     """
     return {
-        "replacements": {each.name: _entry(each) for each in records.replacements},
+        "replacements": {record.name: _entry(record) for record in records.replacements},
         "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster.items()},
         "clusterUID": records.cluster_uid,
     }
@@ -98,15 +104,19 @@ def _entry(record: Replacement | Departure | Baseline | Workload) -> Object:
     values = {to_camel(field.name): getattr(record, field.name) for field in fields(record)}
     if isinstance(record, Replacement):
         del values["name"]  # it is the key of the entry
-    return {key: _plain(value) for key, value in values.items() if value}
+    return {key: _to_json(value) for key, value in values.items() if value}
 
 
-def _plain(value: object) -> object:
+def _to_json(value: object) -> object:
     if isinstance(value, tuple):
-        return list(map(_plain, value))
+        return list(map(_to_json, value))
     if isinstance(value, Departure | Baseline | Workload):
         return _entry(value)
-    return timestamp(value) if isinstance(value, datetime) else str(value) if isinstance(value, str) else value
+    if isinstance(value, datetime):
+        return timestamp(value)
+    if isinstance(value, str):
+        return str(value)  # it may be a StrEnum
+    return value
 
 
 def timestamp(at: datetime | None) -> str | None:

@@ -24,9 +24,9 @@ from tests.support.messages import says
 
 @pytest.fixture(autouse=True)
 def _process_as_before() -> Iterator[None]:
-    before = [signal.getsignal(number) for number in entry.ENDED_BY]
+    before = [signal.getsignal(number) for number in entry.STOP_SIGNALS]
     yield
-    for number, handler in zip(entry.ENDED_BY, before, strict=True):
+    for number, handler in zip(entry.STOP_SIGNALS, before, strict=True):
         signal.signal(number, handler)
     gc.unfreeze()
 
@@ -99,7 +99,7 @@ def test_step_runs_in_daemon_thread_with_signal_handler_installed(monkeypatch: p
         "thread": ("step", True),
         "handler": entry._interrupt,
     }
-    assert signal.getsignal(signal.SIGTERM) is entry._too_late, "what comes now must not undo the result"
+    assert signal.getsignal(signal.SIGTERM) is entry._ignore_signal, "what comes now must not undo the result"
 
 
 @pytest.mark.parametrize(("sent", "code"), [(signal.SIGTERM, 75), (signal.SIGINT, 130)])
@@ -118,9 +118,9 @@ def test_step_exits_with_code_75_on_sigterm_and_130_on_sigint(
     assert entry.main([]) == code
     assert stops[0].is_set()
     assert f"interrupted by {sent.name}" in said.getvalue()
-    assert signal.getsignal(sent) is entry._too_late, "a second one must not break off the last word"
+    assert signal.getsignal(sent) is entry._ignore_signal, "a second one must not break off the last word"
     at_the_latest, started = timers
-    assert at_the_latest.arguments == (entry.LONGEST_GOODBYE, os._exit, (code,))
+    assert at_the_latest.arguments == (entry.SHUTDOWN_TIMEOUT, os._exit, (code,))
     assert at_the_latest.daemon is True
     assert started == "started"
 

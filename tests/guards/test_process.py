@@ -54,10 +54,10 @@ def test_signal_ends_a_step_blocked_on_an_api_request(tmp_path: Path, sent: sign
 
 BLOCKED = """
 import signal, guards.__main__ as program
-program.LONGEST_GOODBYE = 0.1
+program.SHUTDOWN_TIMEOUT = 0.1
 journal = program._journal()
 journal._lock.acquire()  # as the step does that prints into a pipe which nobody reads
-program._goodbye(journal, signal.SIGTERM)
+program._report_signal(journal, signal.SIGTERM)
 """
 
 

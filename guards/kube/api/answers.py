@@ -1,4 +1,7 @@
-"""Interpret the API server's responses. Only a document of exactly the expected kind is a success."""
+"""Interpret the API server's responses. Only a document of exactly the expected kind is a success.
+
+An `action` describes the request at the start of an error message, as in `get machines default/cp-1`.
+"""
 
 from typing import Any
 
@@ -20,83 +23,96 @@ from guards.shared.text import printable
 TRANSIENT = frozenset({429, 500, 502, 503, 504})
 """The HTTP statuses after which a read is retried."""
 
-_ERRORS: dict[int, type[KubeError]] = {400: Invalid, 401: Unauthenticated, 403: Forbidden, 404: NotFound, 409: Conflict}
-_ERRORS |= {422: Invalid}
+_ERRORS: dict[int, type[KubeError]] = {
+    400: Invalid,
+    401: Unauthenticated,
+    403: Forbidden,
+    404: NotFound,
+    409: Conflict,
+    422: Invalid,
+}
 
 TEXT_LIMIT = 600
 """The maximum number of characters of the API server's message that an error keeps."""
 
 
-def success(answer: Response, what: str) -> Response:
+def success(answer: Response, action: str) -> Response:
     """Return the response if its status is 2xx, otherwise raise the matching error."""
     if not 200 <= answer.status < 300:
-        raise failure(answer, what)
+        raise failure(answer, action)
     return answer
 
 
-def document(answer: Response, what: str, api_version: str, kind: str) -> Object:
+def document(answer: Response, action: str, api_version: str, kind: str) -> Object:
     """Return a 2xx response's body as an object of this kind. Raise Unreachable if it is anything else."""
-    return _of_kind(_mapping(answer, what, kind), what, api_version, kind)
+    return _require_kind(_json_object(answer, action, kind), action, api_version, kind)
 
 
-def deleted(answer: Response, what: str, api_version: str, kind: str, uid: str) -> None:
+def deleted(answer: Response, action: str, api_version: str, kind: str, uid: str) -> None:
     """Verify the response to a delete: a success Status, or the object with this UID if finalizers still hold it."""
-    body = _mapping(answer, what, kind)
+    body = _json_object(answer, action, kind)
     if (body.get("apiVersion"), body.get("kind"), body.get("status")) == ("v1", "Status", "Success"):
         return
-    seen = metadata(_of_kind(body, what, api_version, kind), what, "").get("uid")
+    seen = metadata(_require_kind(body, action, api_version, kind), action, "").get("uid")
     if seen != uid:
-        raise Unreachable(f"{what}: the answer is a {kind} of UID {_plain(str(seen))}, expected {uid}")
+        raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(seen))}, expected {uid}")
 
 
-def _mapping(answer: Response, what: str, kind: str) -> Object:
+def _json_object(answer: Response, action: str, kind: str) -> Object:
     try:
         body = parse(answer.body)
     except ValueError as error:
-        raise Unreachable(f"{what}: the answer is not the JSON of a {kind}: {_plain(str(error))}") from error
+        raise Unreachable(f"{action}: the answer is not the JSON of a {kind}: {_excerpt(str(error))}") from error
     if not isinstance(body, dict):
-        raise Unreachable(f"{what}: the answer is {_plain(repr(body))}, expected a {kind}")
+        raise Unreachable(f"{action}: the answer is {_excerpt(repr(body))}, expected a {kind}")
     return body
 
 
-def _of_kind(body: Object, what: str, api_version: str, kind: str) -> Object:
-    seen = (body.get("apiVersion"), body.get("kind"))
-    if seen != (api_version, kind):
-        is_a = _plain(f"{seen[1]} ({seen[0]})")
-        detail = f": {_plain(str(body['message']))}" if body.get("message") else ""
-        raise Unreachable(f"{what}: the answer is a {is_a}, expected {kind} ({api_version}){detail}")
+def _require_kind(body: Object, action: str, api_version: str, kind: str) -> Object:
+    if (body.get("apiVersion"), body.get("kind")) != (api_version, kind):
+        actual = _excerpt(f"{body.get('kind')} ({body.get('apiVersion')})")
+        detail = f": {_excerpt(str(body['message']))}" if body.get("message") else ""
+        raise Unreachable(f"{action}: the answer is a {actual}, expected {kind} ({api_version}){detail}")
     return body
 
 
-def resource(answer: Response, what: str, kind: str) -> str:
+def group_versions(answer: Response, action: str) -> tuple[str, ...]:
+    """Return the versions that an APIGroup lists."""
+    entries = document(answer, action, "v1", "APIGroup").get("versions")
+    if isinstance(entries, list) and all(isinstance(entry, dict) and entry.get("version") for entry in entries):
+        return tuple(str(entry["version"]) for entry in entries)
+    raise Unreachable(f"{action}: versions is {entries!r:.80}, expected a list")
+
+
+def resource(answer: Response, action: str, kind: str) -> str:
     """Return a kind's resource name from an APIResourceList. Empty if the kind is not listed."""
-    listed = document(answer, what, "v1", "APIResourceList").get("resources")
-    if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
-        raise Unreachable(f"{what}: resources is {_plain(repr(listed))}, expected a list of objects")
-    named = (str(each.get("name")) for each in listed if each.get("kind") == kind)
-    return next((name for name in named if "/" not in name), "")  # not its subresources
+    resources = document(answer, action, "v1", "APIResourceList").get("resources")
+    if not isinstance(resources, list) or not all(isinstance(entry, dict) for entry in resources):
+        raise Unreachable(f"{action}: resources is {_excerpt(repr(resources))}, expected a list of objects")
+    names = (str(entry.get("name")) for entry in resources if entry.get("kind") == kind)
+    return next((name for name in names if "/" not in name), "")  # not its subresources
 
 
-def failure(answer: Response, what: str) -> KubeError:
+def failure(answer: Response, action: str) -> KubeError:
     """Return the error for a non-2xx status, including the API server's message."""
     error = _ERRORS.get(answer.status, Unreachable)
     message = _message(answer.body) or "no message"
     if error is Unauthenticated:
         message = f"{message} (credentials refused or expired)"
-    return error(f"{what}: HTTP {answer.status}: {message}")
+    return error(f"{action}: HTTP {answer.status}: {message}")
 
 
-def refusal(answer: Response, what: str, doubt: str) -> KubeError:
+def refusal(answer: Response, action: str, unknown_outcome: str) -> KubeError:
     """Return the error for a write that got a non-2xx status.
 
-    The message begins with `what`, or with `doubt` if the write may have been applied despite the error.
+    The message begins with `action`, or with `unknown_outcome` if the write may have been applied despite the error.
     """
-    error = failure(answer, what)
+    error = failure(answer, action)
     if answer.status == 429:
         return Unreachable(f"{error}; not applied: repeat the safety checks")
     if answer.status == 404 and missing_name(answer) is None:
         return NotServed(f"{error}; is the controller of this kind installed?")
-    return failure(answer, doubt) if isinstance(error, Unreachable) else error
+    return failure(answer, unknown_outcome) if isinstance(error, Unreachable) else error
 
 
 def missing_name(answer: Response) -> str | None:
@@ -110,23 +126,27 @@ def missing_name(answer: Response) -> str | None:
     return name if isinstance(name, str) and name else None
 
 
-def metadata(item: Any, what: str, namespace: str) -> dict[str, Any]:
+def metadata(item: Any, action: str, namespace: str) -> dict[str, Any]:
     """Return an object's metadata. Raise Unreachable if it has none or belongs to another namespace."""
-    found = item.get("metadata") if isinstance(item, dict) else None
-    if not isinstance(found, dict) or not isinstance(found.get("name"), str):
-        raise Unreachable(f"{what}: an object has no metadata.name")
-    if namespace and found.get("namespace") != namespace:
-        raise Unreachable(f"{what}: got {found['name']} of namespace {found.get('namespace')}, asked for {namespace}")
-    return found
+    fields = item.get("metadata") if isinstance(item, dict) else None
+    if not isinstance(fields, dict) or not isinstance(fields.get("name"), str):
+        raise Unreachable(f"{action}: an object has no metadata.name")
+    if namespace and fields.get("namespace") != namespace:
+        raise Unreachable(
+            f"{action}: got {fields['name']} of namespace {fields.get('namespace')}, asked for {namespace}"
+        )
+    return fields
 
 
 def _message(body: bytes) -> str:
     try:
         status = parse(body)
     except ValueError:
-        return _plain(body[:2000].decode(errors="replace"))
-    return _plain(str(status.get("message") or status)) if isinstance(status, dict) else _plain(repr(status))
+        return _excerpt(body[:2000].decode(errors="replace"))
+    if isinstance(status, dict):
+        return _excerpt(str(status.get("message") or status))
+    return _excerpt(repr(status))
 
 
-def _plain(text: str) -> str:
+def _excerpt(text: str) -> str:
     return printable(text.strip(), TEXT_LIMIT)

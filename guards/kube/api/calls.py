@@ -47,11 +47,14 @@ class Calls:
         clock: ServerClock,
         stop: threading.Event,
     ) -> None:
-        self.connection, self.clock, self.stop = connection, clock, stop
-        self._limits, self._sleep = limits, sleep
-        self._own = threading.local()
+        self.connection = connection
+        self.clock = clock
+        self.stop = stop
+        self._limits = limits
+        self._sleep = sleep
+        self._per_thread = threading.local()
         self._transports: set[Transport] = set()
-        self._away_until = float("-inf")
+        self._back_off_until = float("-inf")
         """The time (`clock.monotonic`) until which the server has asked clients to back off with Retry-After."""
 
     def budget(self) -> Budget:
@@ -60,7 +63,7 @@ class Calls:
     def read(
         self,
         path: str,
-        what: str,
+        action: str,
         *,
         body: Object | None = None,
         budget: Budget | None = None,
@@ -71,49 +74,51 @@ class Calls:
         The request is a GET. If `body` is given, it is a POST that stores nothing, such as an access review. An HTTP
         error raises an exception, but the status codes listed in `passes` are returned to the caller.
         """
-        method, budget = "GET" if body is None else "POST", budget or self.budget()
+        method = "GET" if body is None else "POST"
+        budget = budget or self.budget()
         renewed = False
-        for attempt in range(self._limits.tries + 1):
-            wish: float | None = None
-            self._stay_away(what, budget.left())
+        for attempt in range(self._limits.tries + 1):  # one more, in case the last attempt renews the credentials
+            requested_delay: float | None = None
+            self._back_off(action, budget.left())
             try:
-                answer = self._timed(method, path, body, budget)
+                answer = self._read_once(method, path, body, budget)
             except ConnectionFailed as broken:
-                error: KubeError = ConnectionFailed(f"{what}: {self.connection.server}: {broken}", broken.kind)
+                error: KubeError = ConnectionFailed(f"{action}: {self.connection.server}: {broken}", broken.kind)
             except TooLarge as large:
-                raise TooLarge(f"{what}: {self.connection.server}: {large}") from large
+                raise TooLarge(f"{action}: {self.connection.server}: {large}") from large
             except Unreachable as final:
-                raise Unreachable(f"{what}: {self.connection.server}: {final}") from final
+                raise Unreachable(f"{action}: {self.connection.server}: {final}") from final
             else:
                 if answer.status == 401 and not renewed:
                     renewed = True
                     self.connection.renew()
                     continue
                 if answer.status not in answers.TRANSIENT:
-                    return answer if answer.status in passes else answers.success(answer, what)
-                wish, error = retry_after(answer.headers), answers.failure(answer, what)
-            delay = pause(attempt) if wish is None else wish
+                    return answer if answer.status in passes else answers.success(answer, action)
+                requested_delay = retry_after(answer.headers)
+                error = answers.failure(answer, action)
+            delay = pause(attempt) if requested_delay is None else requested_delay
             if attempt >= self._limits.tries - 1 or delay >= budget.left():
                 break
             self._sleep(delay)
         raise error
 
-    def write(self, method: str, path: str, body: Body, what: str, stored: Callable[[Response, str], T]) -> T:
+    def write(self, method: str, path: str, body: Body, action: str, stored: Callable[[Response, str], T]) -> T:
         """Send a write request exactly once, without retries.
 
         The function `stored` turns a 2xx response into the return value. It raises Unreachable if the response is not
         the expected one.
         """
-        doubt = f"{what}: whether it was done is unknown"
+        unknown_outcome = f"{action}: whether it was done is unknown"
         try:
             answer = self._exchange(method, path, body, self.budget())
         except Unreachable as error:
-            raise Unreachable(f"{doubt}: {self.connection.server}: {error}") from error
+            raise Unreachable(f"{unknown_outcome}: {self.connection.server}: {error}") from error
         if 200 <= answer.status < 300:
-            return stored(answer, doubt)
+            return stored(answer, unknown_outcome)
         if answer.status == 401:
             self.connection.renew()  # for the next call; this one is not repeated
-        raise answers.refusal(answer, what, doubt)
+        raise answers.refusal(answer, action, unknown_outcome)
 
     @contextmanager
     def stream(self, path: str, *, seconds: float) -> "Iterator[tuple[Response, Iterator[bytes]]]":
@@ -121,9 +126,9 @@ class Calls:
 
         The whole request times out after `seconds`.
         """
-        self._stay_away(path, seconds)
+        self._back_off(path, seconds)
         with self._transport().stream(self._url(path), self._headers(), seconds=seconds) as (answer, pieces):
-            self._heed(answer)
+            self._record_retry_after(answer)
             if answer.status == 401:
                 self.connection.renew()
             yield answer, pieces
@@ -134,25 +139,27 @@ class Calls:
         for transport in tuple(self._transports):
             transport.close()
 
-    def _stay_away(self, what: str, longest: float) -> None:
+    def _back_off(self, action: str, longest: float) -> None:
         """Sleep until the Retry-After period from any earlier response ends.
 
         Raise Unreachable if that exceeds `longest`.
         """
-        left = self._away_until - self.clock.monotonic()
+        left = self._back_off_until - self.clock.monotonic()
         if left <= 0:
             return
         if left >= longest:
             until = self.clock.now() + timedelta(seconds=left)
-            raise Unreachable(f"{what}: {self.connection.server} asked clients to back off until {until:%H:%M:%S} UTC")
+            raise Unreachable(
+                f"{action}: {self.connection.server} asked clients to back off until {until:%H:%M:%S} UTC"
+            )
         self._sleep(left)
 
-    def _heed(self, answer: Response) -> None:
-        wish = retry_after(answer.headers) if answer.status in answers.TRANSIENT else None
-        if wish is not None:
-            self._away_until = max(self._away_until, self.clock.monotonic() + wish)
+    def _record_retry_after(self, answer: Response) -> None:
+        requested_delay = retry_after(answer.headers) if answer.status in answers.TRANSIENT else None
+        if requested_delay is not None:
+            self._back_off_until = max(self._back_off_until, self.clock.monotonic() + requested_delay)
 
-    def _timed(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
+    def _read_once(self, method: str, path: str, body: Object | None, budget: Budget) -> Response:
         """Send one read request, and update the estimate of the API server's time from the response's `Date` header."""
         sent = self.clock.monotonic()
         answer = self._exchange(method, path, body, budget)
@@ -161,7 +168,8 @@ class Calls:
         return answer
 
     def _exchange(self, method: str, path: str, body: Body | None, budget: Budget) -> Response:
-        transport, headers = self._transport(), self._headers()  # a credential plugin can be slow
+        transport = self._transport()
+        headers = self._headers()  # before the checks below, because a credential plugin can be slow
         if method == "PATCH":
             headers["Content-Type"] = f"application/{'json' if isinstance(body, list) else 'merge'}-patch+json"
         if self.stop.is_set():
@@ -170,26 +178,27 @@ class Calls:
         if left <= 0:
             raise ConnectionFailed(f"no answer within {self._limits.total:.0f}s")
         answer = transport.send(method, self._url(path), headers, body, seconds=left)
-        self._heed(answer)
+        self._record_retry_after(answer)
         # Some proxies repeat the whole request in their error page.
         secret = headers.get("Authorization", "").split(" ")[-1].encode()
-        known = len(secret) >= SHORTEST_SECRET
-        return replace(answer, body=answer.body.replace(secret, b"(credential)")) if known else answer
+        if len(secret) < SHORTEST_SECRET:
+            return answer
+        return replace(answer, body=answer.body.replace(secret, b"(credential)"))
 
     def _transport(self) -> Transport:
         """Return this thread's connection.
 
         Replace it if the endpoint was reloaded, since its certificates may differ.
         """
-        found: Transport | None = getattr(self._own, "transport", None)
-        if found is not None and found.endpoint is self.connection.endpoint:
-            return found
-        if found is not None:
-            found.close()
-            self._transports.discard(found)
-        made = self._own.transport = Transport(self.connection.endpoint, self._limits)
-        self._transports.add(made)
-        return made
+        transport: Transport | None = getattr(self._per_thread, "transport", None)
+        if transport is not None and transport.endpoint is self.connection.endpoint:
+            return transport
+        if transport is not None:
+            transport.close()
+            self._transports.discard(transport)
+        transport = self._per_thread.transport = Transport(self.connection.endpoint, self._limits)
+        self._transports.add(transport)
+        return transport
 
     def _url(self, path: str) -> str:
         return self.connection.server.rstrip("/") + path
@@ -198,4 +207,6 @@ class Calls:
         # As in client-go. Without the wildcard, a Service behind the proxy refuses to answer in plain text.
         headers = {"Accept": "application/json, */*", "User-Agent": _USER_AGENT, "Content-Type": "application/json"}
         credential = self.connection.authorization()
-        return headers | ({"Authorization": credential} if credential else {})
+        if credential:
+            headers["Authorization"] = credential
+        return headers

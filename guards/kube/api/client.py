@@ -54,7 +54,8 @@ class Client:
         self._sleep = sleep or self._stop.wait
         self._limits = limits or Limits()
         self._calls = Calls(connection, self._limits, self._sleep, self._clock, self._stop)
-        self.reads, self._watches = Pace(*READS, monotonic), Pace(*WATCHES, monotonic)
+        self.reads = Pace(*READS, monotonic)
+        self._watches = Pace(*WATCHES, monotonic)
         self._alarm = Alarm(self._sleep)
         self._versions = Versions(monotonic)
         self._served: dict[str, tuple[str, ...]] = {}
@@ -76,13 +77,13 @@ class Client:
 
     def discovered(self, group: str, name: str) -> Kind:
         served = self._served.get(group) or self._discover(group, name)
-        kept = self._kinds.get((group, name))
-        if kept is not None and kept.versions[0] in served:
-            return kept
+        cached = self._kinds.get((group, name))
+        if cached is not None and cached.versions[0] in served:
+            return cached
         for version in served:
             if resource := self._resource_of(group, version, name):
-                found = self._kinds[group, name] = Kind(name, group, resource, (version,))
-                return found
+                kind = self._kinds[group, name] = Kind(name, group, resource, (version,))
+                return kind
         raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
@@ -90,51 +91,56 @@ class Client:
         return self._at_the_served_version(kind, lambda version: self._get(kind, version, namespace, name))
 
     def _get(self, kind: Kind, version: str, namespace: str, name: str) -> Object:
-        what = f"get {kind.resource} {namespace and f'{namespace}/'}{name}"
-        answer = self._calls.read(_path(kind, version, namespace, name), what, passes=frozenset({404}))
+        action = f"get {kind.resource} {_qualified(namespace, name)}"
+        answer = self._calls.read(_path(kind, version, namespace, name), action, passes=frozenset({404}))
         if answer.status == 404 and answers.missing_name(answer) != name:
-            self._not_served(kind, what)
-        found = _the_one(kind, version, namespace, name)(answers.success(answer, what), what)
-        self._versions.saw(found["metadata"].get("uid"), found["metadata"].get("resourceVersion"), what)
-        return found
+            self._not_served(kind, action)
+        parse = _object_parser(kind, version, namespace, name)
+        item = parse(answers.success(answer, action), action)
+        self._versions.saw(item["metadata"].get("uid"), item["metadata"].get("resourceVersion"), action)
+        return item
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         self.reads.count()
         return self._at_the_served_version(kind, lambda version: self._pages(kind, version, namespace, labels, read))
 
-    def _at_the_served_version(self, kind: Kind, ask: Callable[[str], T]) -> T:
+    def _at_the_served_version(self, kind: Kind, request: Callable[[str], T]) -> T:
         version = self.served_version(kind)
         try:
-            return ask(version)
+            return request(version)
         except NotServed:
             # An upgrade may have removed this version: rediscover the served version and retry once.
-            if (now := self.served_version(kind)) == version:
+            new_version = self.served_version(kind)
+            if new_version == version:
                 raise
-            return ask(now)
+            return request(new_version)
 
     def _pages(
         self, kind: Kind, version: str, namespace: str, labels: str, read: Callable[[Object], T]
     ) -> "builtins.list[T]":
-        what = f"list {kind.resource} in {namespace or 'all namespaces'}"
-        budget, pager = self._calls.budget(), Pager(self._limits)
+        action = f"list {kind.resource} in {namespace or 'all namespaces'}"
+        budget = self._calls.budget()
+        pager = Pager(self._limits)
 
         def request(token: str, limit: int) -> Response:
             query = {"limit": str(limit)}
-            query |= _present(labelSelector=labels, fieldSelector=kind.field_selector, **{"continue": token})
+            query |= _non_empty(labelSelector=labels, fieldSelector=kind.field_selector, **{"continue": token})
             path = f"{_path(kind, version, namespace)}?{urlencode(query)}"
-            return self._calls.read(path, what, budget=budget, passes=frozenset({404, 410}))
+            return self._calls.read(path, action, budget=budget, passes=frozenset({404, 410}))
 
         def fetch(token: str) -> Object:
             answer = pager.fetch(partial(request, token))
             if answer.status == 410 and token:
                 raise Expired
             if answer.status == 404:
-                self._not_served(kind, what)
+                self._not_served(kind, action)
             api_version = _api_version(kind, version)
-            return answers.document(answers.success(answer, what), what, api_version, f"{kind.name}List")
+            return answers.document(answers.success(answer, action), action, api_version, f"{kind.name}List")
 
-        collection = _path(kind, "", namespace)
-        return read_pages(fetch, lambda v: self._versions.accept(collection, v, what), read, what, namespace)
+        def accept(resource_version: int) -> None:
+            self._versions.accept(_path(kind, "", namespace), resource_version, action)
+
+        return read_pages(fetch, accept, read, action, namespace)
 
     def raw(self, path: str) -> bytes:
         """Return the body of a GET of any path, such as a Service's proxy. The caller escapes the path."""
@@ -160,7 +166,7 @@ class Client:
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         """Create an object with strict field validation, and return the stored object."""
-        what = f"create {kind.resource} in {namespace}"
+        action = f"create {kind.resource} in {namespace}"
         version = self.served_version(kind)
         query = _STRICT | (_DRY_RUN if dry_run else {})
         name = str(body["metadata"].get("name") or "")
@@ -168,8 +174,8 @@ class Client:
             "POST",
             f"{_path(kind, version, namespace)}?{urlencode(query)}",
             body,
-            what,
-            _the_one(kind, version, namespace, name),
+            action,
+            _object_parser(kind, version, namespace, name),
         )
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
@@ -185,17 +191,17 @@ class Client:
         return self._put(kind, namespace, body, "/status", _STRICT | (_DRY_RUN if dry_run else {}))
 
     def _put(self, kind: Kind, namespace: str, body: Object, subresource: str, query: dict[str, str]) -> Object:
-        head = body["metadata"]
-        name = str(head["name"])
-        what = f"update {kind.resource} {namespace}/{name}"
-        _certain(what, head.get("uid"), head.get("resourceVersion"))
+        metadata = body["metadata"]
+        name = str(metadata["name"])
+        action = f"update {kind.resource} {namespace}/{name}"
+        _require_preconditions(action, metadata.get("uid"), metadata.get("resourceVersion"))
         version = self.served_version(kind)
         return self._calls.write(
             "PUT",
             f"{_path(kind, version, namespace, name)}{subresource}?{urlencode(query)}",
             body,
-            what,
-            _the_one(kind, version, namespace, name),
+            action,
+            _object_parser(kind, version, namespace, name),
         )
 
     def patch(self, kind: Kind, namespace: str, name: str, patch: Body) -> Object:
@@ -208,14 +214,14 @@ class Client:
             "PATCH",
             f"{_path(kind, version, namespace, name)}?{urlencode(_STRICT)}",
             patch,
-            f"patch {kind.resource} {namespace and f'{namespace}/'}{name}",
-            _the_one(kind, version, namespace, name),
+            f"patch {kind.resource} {_qualified(namespace, name)}",
+            _object_parser(kind, version, namespace, name),
         )
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
         """Delete an object with UID and resourceVersion preconditions. Raise ValueError if either is missing."""
-        what = f"delete {kind.resource} {namespace}/{name} (UID {uid}, resourceVersion {resource_version})"
-        _certain(what, uid, resource_version)
+        action = f"delete {kind.resource} {namespace}/{name} (UID {uid}, resourceVersion {resource_version})"
+        _require_preconditions(action, uid, resource_version)
         version = self.served_version(kind)
         options = {
             "apiVersion": "v1",
@@ -223,13 +229,11 @@ class Client:
             "preconditions": {"uid": uid, "resourceVersion": resource_version},
             "propagationPolicy": "Background",
         }
-        self._calls.write(
-            "DELETE",
-            _path(kind, version, namespace, name),
-            options,
-            what,
-            lambda answer, doubt: answers.deleted(answer, doubt, _api_version(kind, version), kind.name, uid),
-        )
+
+        def verify(answer: Response, unknown_outcome: str) -> None:
+            answers.deleted(answer, unknown_outcome, _api_version(kind, version), kind.name, uid)
+
+        self._calls.write("DELETE", _path(kind, version, namespace, name), options, action, verify)
 
     # -- Clock
 
@@ -247,15 +251,13 @@ class Client:
 
         If the rate limit for reads requires a pause, that pause comes first, and an event does not end it early.
         """
-        still = min(self.reads.owed(), seconds)
-        if still > 0:
-            self._sleep(still)
-        return self._alarm.wait(seconds - still)
+        pause = min(self.reads.owed(), seconds)
+        if pause > 0:
+            self._sleep(pause)
+        return self._alarm.wait(seconds - pause)
 
     def wake(self) -> None:
-        """Interrupt another thread that is blocked in this client's `wait` method, so that it
-        re-evaluates the permits.
-        """
+        """Interrupt another thread's `wait`, so that it evaluates the permits again."""
         self._alarm.mark(ROLLOUT_PERMIT)
 
     def close(self) -> None:
@@ -267,38 +269,35 @@ class Client:
     def _discover(self, group: str, name: str) -> tuple[str, ...]:
         if not group:
             return ("v1",)  # the core group has no other version, and is discovered elsewhere
-        what = f"discover {group}"
+        action = f"discover {group}"
         try:
-            answer = self._calls.read(f"/apis/{group}", what)
+            answer = self._calls.read(f"/apis/{group}", action)
         except NotFound as error:
             raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
-        versions = answers.document(answer, what, "v1", "APIGroup").get("versions")
-        if not isinstance(versions, list) or not all(isinstance(v, dict) and v.get("version") for v in versions):
-            raise Unreachable(f"{what}: versions is {versions!r:.80}, expected a list")
-        self._served[group] = tuple(str(entry["version"]) for entry in versions)
+        self._served[group] = answers.group_versions(answer, action)
         return self._served[group]
 
     def _resource_of(self, group: str, version: str, name: str) -> str:
-        what = f"discover {group}/{version}"
+        action = f"discover {group}/{version}"
         try:
-            return answers.resource(self._calls.read(f"/apis/{group}/{version}", what), what, name)
+            return answers.resource(self._calls.read(f"/apis/{group}/{version}", action), action, name)
         except NotFound:
             return ""  # this version was removed between two requests
 
-    def _not_served(self, kind: Kind, what: str) -> NoReturn:
+    def _not_served(self, kind: Kind, action: str) -> NoReturn:
         """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
 
         Such a 404 means that the kind was removed or moved. It never means that the list is empty.
         """
         self._served.pop(kind.group, None)
-        raise NotServed(f"{what}: this kind is not served (HTTP 404): is its controller installed?")
+        raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
 
     # -- watches
 
     def _watcher(self, kind: Kind, namespace: str, labels: str) -> Watcher:
         def begin(version: int | None, seconds: int) -> AbstractContextManager[tuple[Response, Iterator[bytes]]]:
             query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
-            query |= _present(labelSelector=labels, resourceVersion=str(version or ""))
+            query |= _non_empty(labelSelector=labels, resourceVersion=str(version or ""))
             path = f"{_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"
             return self._calls.stream(path, seconds=seconds + _GRACE)
 
@@ -323,28 +322,32 @@ def _api_version(kind: Kind, version: str) -> str:
     return f"{kind.group}/{version}" if kind.group else version
 
 
-def _present(**values: str | None) -> dict[str, str]:
+def _qualified(namespace: str, name: str) -> str:
+    return f"{namespace}/{name}" if namespace else name
+
+
+def _non_empty(**values: str | None) -> dict[str, str]:
     return {name: value for name, value in values.items() if value}
 
 
-def _the_one(kind: Kind, version: str, namespace: str, name: str) -> Callable[[Response, str], Object]:
+def _object_parser(kind: Kind, version: str, namespace: str, name: str) -> Callable[[Response, str], Object]:
     """Return a function that parses a successful response and checks that it holds the requested object.
 
     The kind and namespace must match. So must the name, unless `name` is empty.
     """
 
-    def read(answer: Response, what: str) -> Object:
-        found = answers.document(answer, what, _api_version(kind, version), kind.name)
-        seen = answers.metadata(found, what, namespace)["name"]
+    def read(answer: Response, action: str) -> Object:
+        item = answers.document(answer, action, _api_version(kind, version), kind.name)
+        seen = answers.metadata(item, action, namespace)["name"]
         if name and seen != name:
-            raise Unreachable(f"{what}: the answer is {seen}")
-        return found
+            raise Unreachable(f"{action}: the answer is {seen}")
+        return item
 
     return read
 
 
-def _certain(what: str, uid: object, resource_version: object) -> None:
+def _require_preconditions(action: str, uid: object, resource_version: object) -> None:
     """Raise ValueError unless a write has both a UID and a resourceVersion, so that a bug cannot hit another object."""
     for label, value in (("UID", uid), ("resourceVersion", resource_version)):
         if not isinstance(value, str) or value in ("", "0"):
-            raise ValueError(f"{what}: without a {label} ({value!r}) this could hit another object or state")
+            raise ValueError(f"{action}: without a {label} ({value!r}) this could hit another object or state")

@@ -33,7 +33,7 @@ class ServerClock:
         self.monotonic = monotonic
         self._origin = datetime.fromtimestamp(wall(), UTC) - timedelta(seconds=monotonic())
         self._ahead = timedelta(0)
-        self._in_step = False
+        self._is_synchronized = False
         self._lock = threading.Lock()
 
     def now(self) -> datetime:
@@ -70,11 +70,11 @@ class ServerClock:
             earliest = server - self._at(self.monotonic())
             latest = server + timedelta(seconds=1) - self._at(sent)
             ahead = min(max(self._ahead, earliest), latest)
-            if self._in_step:
+            if self._is_synchronized:
                 self._ahead = ahead
             else:
                 self._origin += ahead
-                self._in_step = True
+                self._is_synchronized = True
 
     def _at(self, monotonic: float) -> datetime:
         return self._origin + timedelta(seconds=monotonic)
@@ -82,9 +82,13 @@ class ServerClock:
 
 def http_date(text: str | None) -> datetime | None:
     """Parse an HTTP date as UTC. Return None if it is invalid or implausible."""
+    if not text:
+        return None
     try:
-        parsed = parsedate_to_datetime(text) if text else None
-        found = parsed.astimezone(UTC) if parsed and parsed.tzinfo else None
+        date = parsedate_to_datetime(text)
+        if date.tzinfo is None:
+            return None
+        date = date.astimezone(UTC)
     except (TypeError, ValueError, OverflowError):
         return None
-    return found if found and 2000 <= found.year < 3000 else None
+    return date if 2000 <= date.year < 3000 else None

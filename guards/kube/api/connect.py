@@ -28,8 +28,8 @@ def connect(
 
     This contacts no API server, although a kubeconfig's exec plugin may.
     """
-    asked = kubeconfig or context or environ.get("KUBECONFIG")
-    if not asked and _in_pod(environ, service_account):
+    wants_kubeconfig = kubeconfig or context or environ.get("KUBECONFIG")
+    if not wants_kubeconfig and _in_pod(environ, service_account):
         return in_cluster(environ, service_account, monotonic)
     from guards.kube.api.kubeconfig import from_kubeconfig  # a step in a pod never needs it
 

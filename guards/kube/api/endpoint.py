@@ -39,7 +39,9 @@ class Connection:
     def __init__(
         self, context: str, namespace: str, load: Callable[[], Endpoint], overruled: tuple[str, ...] = ()
     ) -> None:
-        self.context, self.namespace, self._load = context, namespace, load
+        self.context = context
+        self.namespace = namespace
+        self._load = load
         self.overruled = overruled
         """The `current-context` values of later kubeconfig files that differ from the selected context.
 

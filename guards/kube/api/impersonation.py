@@ -17,18 +17,33 @@ def impersonation_headers(user: Mapping[str, Any], source: str) -> tuple[tuple[s
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
         raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping. {_NEXT}")
-    fields = [
-        ("as", "User", [] if user.get("as") in (None, "") else [user["as"]]),
-        ("as-uid", "Uid", [] if user.get("as-uid") in (None, "") else [user["as-uid"]]),
-        ("as-groups", "Group", user.get("as-groups") or []),
-        *(("as-user-extra", f"Extra-{quote(str(key), safe='')}", values) for key, values in extra.items()),
-    ]
-    headers: list[tuple[str, str]] = []
-    for field, header, values in fields:
-        if not isinstance(values, list) or not all(isinstance(each, str) and each.isprintable() for each in values):
-            expected = "a printable string" if field in ("as", "as-uid") else "a list of printable strings"
-            raise NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}. {_NEXT}")
-        headers += [(f"Impersonate-{header}", value) for value in values]
+    headers = []
+    for field, header in (("as", "Impersonate-User"), ("as-uid", "Impersonate-Uid")):
+        value = user.get(field)
+        if value is None or value == "":
+            continue
+        if not _is_printable(value):
+            raise _invalid(source, field, "a printable string")
+        headers.append((header, value))
+    for group in _strings(user.get("as-groups") or [], source, "as-groups"):
+        headers.append(("Impersonate-Group", group))
+    for key, values in extra.items():
+        header = f"Impersonate-Extra-{quote(str(key), safe='')}"
+        headers += [(header, value) for value in _strings(values, source, "as-user-extra")]
     if headers and not user.get("as"):
         raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as. {_NEXT}")
     return tuple(headers)
+
+
+def _strings(values: object, source: str, field: str) -> list[str]:
+    if not isinstance(values, list) or not all(_is_printable(value) for value in values):
+        raise _invalid(source, field, "a list of printable strings")
+    return values
+
+
+def _is_printable(value: object) -> bool:
+    return isinstance(value, str) and value.isprintable()
+
+
+def _invalid(source: str, field: str, expected: str) -> NotConfigured:
+    return NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}. {_NEXT}")

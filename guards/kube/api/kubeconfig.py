@@ -42,7 +42,7 @@ def from_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mappin
     files = _files(kubeconfig, environ)
     documents = [_yaml(path) for path in files]
     contexts = _contexts(documents)
-    current = [name for document in documents if (name := document.get("current-context"))]
+    current = [document["current-context"] for document in documents if document.get("current-context")]
     chosen = context or next(iter(current), None)
     source = os.pathsep.join(str(path) for path in files)
     if not chosen:
@@ -72,11 +72,11 @@ def _files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
         return [Path(kubeconfig).expanduser()]
     listed = environ.get("KUBECONFIG", "")
     paths = [Path(part).expanduser() for part in listed.split(os.pathsep) if part]
-    found = [path for path in paths or [Path("~/.kube/config").expanduser()] if path.is_file()]
-    if not found:
+    existing = [path for path in paths or [Path("~/.kube/config").expanduser()] if path.is_file()]
+    if not existing:
         seen = f"KUBECONFIG={listed} names no existing file" if listed else "there is no ~/.kube/config"
         raise NotConfigured(f"no cluster configured: {seen}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
-    return found
+    return existing
 
 
 def _yaml(path: Path) -> dict[str, Any]:
@@ -96,21 +96,25 @@ def _yaml(path: Path) -> dict[str, Any]:
 
 def _contexts(documents: list[dict[str, Any]]) -> dict[str, str]:
     """Return the namespace of each context by name. For duplicate names, the first file wins."""
-    found: dict[str, str] = {}
+    namespaces: dict[str, str] = {}
     for document in documents:
         for entry in document.get("contexts") or []:
             if isinstance(entry, dict) and entry.get("name"):
-                found.setdefault(str(entry["name"]), str((entry.get("context") or {}).get("namespace") or ""))
-    return found
+                context = entry.get("context") or {}
+                namespaces.setdefault(str(entry["name"]), str(context.get("namespace") or ""))
+    return namespaces
 
 
 def _entry(documents: list[dict[str, Any]], kind: str, name: object) -> Mapping[str, Any]:
     """Return the user or context of this name from the first file that has it. Empty if there is none."""
     for document in documents:
         entries = document.get(f"{kind}s")
-        for entry in entries if isinstance(entries, list) else ():
+        if not isinstance(entries, list):
+            continue
+        for entry in entries:
             if isinstance(entry, dict) and entry.get("name") == name:
-                return found if isinstance(found := entry.get(kind), dict) else {}
+                settings = entry.get(kind)
+                return settings if isinstance(settings, dict) else {}
     return {}
 
 
@@ -123,17 +127,18 @@ def _load(source: str, context: str) -> "Configuration":
         raise NotConfigured(f"{source}: {needs} ({error}). Next: pip install kubernetes") from error
 
     official: Any = kube_config
-    with _loading(source, context):
+    with _loader_errors(source, context):
         loader = official.KubeConfigLoader(official.KubeConfigMerger(source).config, context, config_base_path=None)
 
     def authenticate() -> "Configuration":
         fresh = Configuration()
         fresh.proxy = None  # the official client ignores NO_PROXY here; see _proxy
-        with _loading(source, context):
+        with _loader_errors(source, context):
             loader.load_and_set(fresh)
         return fresh
 
-    configuration, lock = authenticate(), threading.Lock()
+    configuration = authenticate()
+    lock = threading.Lock()
 
     def refresh(_: "Configuration") -> None:
         """Renew the token just before it expires.
@@ -151,19 +156,19 @@ def _load(source: str, context: str) -> "Configuration":
 
 
 @contextmanager
-def _loading(source: str, context: str) -> Iterator[None]:
+def _loader_errors(source: str, context: str) -> Iterator[None]:
     """Convert the errors that the official loader raises or logs into NotConfigured."""
     from kubernetes.config import ConfigException
 
-    with _Complaints() as complaints:
+    with _LoggedErrors() as errors:
         try:
             yield
         except (ConfigException, OSError, ValueError, TypeError, KeyError) as error:
-            complaints.messages.append(str(error))
-    if complaints.messages:
+            errors.messages.append(str(error))
+    if errors.messages:
         # The loader only logs a failing credential plugin, and would go on without credentials.
-        complaint = complaints.messages[0]
-        raise NotConfigured(f"{source}: context {context!r}: {complaint}. Next: kubectl --context {context} version")
+        message = errors.messages[0]
+        raise NotConfigured(f"{source}: context {context!r}: {message}. Next: kubectl --context {context} version")
 
 
 def _proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str | None:
@@ -172,7 +177,9 @@ def _proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str |
     Errors omit the URL, which may hold a password.
     """
     if endpoint.proxy:
-        origin, proxy, fix = "its proxy-url", str(endpoint.proxy), "kubectl config view --minify"
+        origin = "its proxy-url"
+        proxy = str(endpoint.proxy)
+        fix = "kubectl config view --minify"
     else:
         try:
             selected = proxies.from_environment(endpoint.url, environ)
@@ -189,8 +196,8 @@ def _proxy(endpoint: Endpoint, environ: Mapping[str, str], source: str) -> str |
 
 def _endpoint(loaded: "Configuration", source: str) -> Endpoint:
     def authorization() -> str | None:
-        found = loaded.get_api_key_with_prefix("BearerToken", alias="authorization")  # a plugin's, renewed when expired
-        return found and sendable(found.strip(), source)  # a tokenFile usually ends with a newline
+        token = loaded.get_api_key_with_prefix("BearerToken", alias="authorization")  # a plugin's, renewed when expired
+        return token and sendable(token.strip(), source)  # a tokenFile usually ends with a newline
 
     return Endpoint(
         url=str(loaded.host),
@@ -204,7 +211,7 @@ def _endpoint(loaded: "Configuration", source: str) -> Endpoint:
     )
 
 
-class _Complaints(logging.Handler):
+class _LoggedErrors(logging.Handler):
     """A context manager that collects the errors logged to the root logger instead of printing them."""
 
     def __init__(self) -> None:
@@ -214,7 +221,7 @@ class _Complaints(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         self.messages.append(record.getMessage())
 
-    def __enter__(self) -> "_Complaints":
+    def __enter__(self) -> "_LoggedErrors":
         logging.getLogger().addHandler(self)
         return self
 

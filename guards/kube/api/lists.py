@@ -36,7 +36,7 @@ class Pager:
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
         self._count = limits.page or PAGE
-        self._most = max(self._count, PAGE)
+        self._max_count = max(self._count, PAGE)
 
     def fetch(self, request: Callable[[int], Response]) -> Response:
         """Call `request(limit)` until its response fits `Limits.page_bytes` or `limit` is 1. Raises TooLarge."""
@@ -64,7 +64,7 @@ class Pager:
         larger.
         """
         fitting = self._count * page_bytes // (2 * max(seen, 1))
-        self._count = max(1, min(fitting, 2 * self._count, self._most))
+        self._count = max(1, min(fitting, 2 * self._count, self._max_count))
 
 
 class Versions:
@@ -92,11 +92,10 @@ class Versions:
         with self._lock:
             return self._went_back
 
-    def saw(self, uid: object, version: object, what: str) -> None:
-        """Record an object's resourceVersion. If it is lower than one seen before, also record that the server returned
-        older state.
+    def saw(self, uid: object, version: object, action: str) -> None:
+        """Record an object's resourceVersion, and whether it is lower than one seen before.
 
-        `what` names the request in the resulting message.
+        `action` names the request in the resulting message.
         """
         if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
             return  # not a valid API object, which its parser will report
@@ -104,18 +103,17 @@ class Versions:
             newest = self._objects[uid]
             self._objects[uid] = max(newest, int(version))
             if int(version) < newest:
-                self._fell_behind(f"{what}: resourceVersion {version}, but {newest} was seen before")
+                self._fell_behind(f"{action}: resourceVersion {version}, but {newest} was seen before")
 
-    def _fell_behind(self, words: str) -> None:
-        self._went_back = self._went_back or words
+    def _fell_behind(self, message: str) -> None:
+        self._went_back = self._went_back or message
 
     def newest(self, collection: str) -> int | None:
         with self._lock:
             return self._newest.get(collection)
 
-    def accept(self, collection: str, version: int, what: str) -> None:
-        """Record a list's resourceVersion. Raise Unreachable if it is older than that of an earlier list of the same
-        objects.
+    def accept(self, collection: str, version: int, action: str) -> None:
+        """Record a list's resourceVersion. Raise Unreachable if an earlier list of the same objects was newer.
 
         If the server has returned such stale lists for the period LONGEST_LAG, raise WentBack instead, because etcd may
         have been restored from a backup.
@@ -128,7 +126,7 @@ class Versions:
                 return
             now = self._monotonic()
             lag = now - self._behind_since.setdefault(collection, now)
-            stale = f"{what}: stale list: resourceVersion {version}, but {newest} was seen before"
+            stale = f"{action}: stale list: resourceVersion {version}, but {newest} was seen before"
             self._fell_behind(stale)
         if lag >= LONGEST_LAG:
             raise WentBack(
@@ -142,7 +140,7 @@ def read_pages(
     fetch: Callable[[str], Object],
     accept: Callable[[int], None],
     read: Callable[[Object], T],
-    what: str,
+    action: str,
     namespace: str,
 ) -> list[T]:
     """Return the items of all pages of a Kubernetes list, each parsed by `read`.
@@ -152,69 +150,70 @@ def read_pages(
     """
     for _ in range(RESTARTS):
         try:
-            return _one_pass(fetch, accept, read, what, namespace)
+            return _one_pass(fetch, accept, read, action, namespace)
         except Expired:
             continue
-    raise Unreachable(f"{what}: the continue token expired {RESTARTS} times in a row")
+    raise Unreachable(f"{action}: the continue token expired {RESTARTS} times in a row")
 
 
 def _one_pass(
     fetch: Callable[[str], Object],
     accept: Callable[[int], None],
     read: Callable[[Object], T],
-    what: str,
+    action: str,
     namespace: str,
 ) -> list[T]:
-    found: list[T] = []
+    rows: list[T] = []
     names: set[tuple[str, str]] = set()
 
-    def take(item: Object) -> None:
-        data = metadata(item, what, namespace)
+    def add_item(item: Object) -> None:
+        data = metadata(item, action, namespace)
         name = (str(data.get("namespace")), data["name"])
         if name in names:
-            raise Unreachable(f"{what}: {data['name']} is listed twice")
+            raise Unreachable(f"{action}: {data['name']} is listed twice")
         names.add(name)
-        found.append(read(item))
+        rows.append(read(item))
 
     version: int | None = None
-    token, tokens = "", set[str]()
+    token = ""
+    tokens: set[str] = set()
     for _ in range(MOST_PAGES):
-        version, token = _one_page(fetch(token), version, take, what)
+        version, token = _one_page(fetch(token), version, add_item, action)
         if not token:
             accept(version)
-            return found
+            return rows
         if token in tokens:
-            raise Unreachable(f"{what}: the continue token repeats, so pagination would never end")
+            raise Unreachable(f"{action}: the continue token repeats, so pagination would never end")
         tokens.add(token)
-    raise Unreachable(f"{what}: more than {MOST_PAGES} pages")
+    raise Unreachable(f"{action}: more than {MOST_PAGES} pages")
 
 
-def _one_page(page: Object, version: int | None, take: Callable[[Object], None], what: str) -> tuple[int, str]:
+def _one_page(page: Object, version: int | None, add_item: Callable[[Object], None], action: str) -> tuple[int, str]:
     """Process one page and return its resourceVersion and continue token.
 
     The page is freed before the next is fetched.
     """
-    version = _same_version(page, version, what)
-    for item in _items(page, what):
-        take(item)
+    version = _same_version(page, version, action)
+    for item in _items(page, action):
+        add_item(item)
     token = page["metadata"].get("continue") or ""
     if not isinstance(token, str):
-        raise Unreachable(f"{what}: the continue token is {token!r:.60}, expected text")
+        raise Unreachable(f"{action}: the continue token is {token!r:.60}, expected text")
     return version, token
 
 
-def _same_version(page: Object, version: int | None, what: str) -> int:
+def _same_version(page: Object, version: int | None, action: str) -> int:
     head = page.get("metadata")
     text = head.get("resourceVersion") if isinstance(head, dict) else None
     if not isinstance(text, str) or not text.isdecimal():
-        raise Unreachable(f"{what}: the list has resourceVersion {text!r}, expected a number")
+        raise Unreachable(f"{action}: the list has resourceVersion {text!r}, expected a number")
     if version is not None and version != int(text):
-        raise Unreachable(f"{what}: a page of resourceVersion {text} follows one of {version}")
+        raise Unreachable(f"{action}: a page of resourceVersion {text} follows one of {version}")
     return int(text)
 
 
-def _items(page: Object, what: str) -> list[Any]:
+def _items(page: Object, action: str) -> list[Any]:
     items = page.get("items")
     if not isinstance(items, list):
-        raise Unreachable(f"{what}: items is {items!r:.60}, expected a list")
+        raise Unreachable(f"{action}: items is {items!r:.60}, expected a list")
     return items

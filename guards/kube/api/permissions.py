@@ -46,20 +46,24 @@ def missing_permissions(
 
     `name` restricts the check to one object, for Roles that are bound to names.
     """
-    asked = [(verb, kind) for kind in kinds for verb in verbs]
-    return [
-        f"{verb} {kind.resource} {name}".rstrip() + f" in {namespace or 'all namespaces'}"
-        for verb, kind in asked
-        if not cluster.allowed(verb, kind.group, kind.plural, namespace, name)
-    ]
+    missing = []
+    for kind in kinds:
+        target = f"{kind.resource} {name}".rstrip()
+        for verb in verbs:
+            if not cluster.allowed(verb, kind.group, kind.plural, namespace, name):
+                missing.append(f"{verb} {target} in {namespace or 'all namespaces'}")
+    return missing
 
 
 def missing_on_permit(cluster: Reviewer, parameters: Parameters) -> list[str]:
     """Return the RBAC permissions on the Cluster's RolloutPermit that a run in enforce mode lacks."""
-    namespace, name = parameters.cluster_namespace, permit_name(parameters.cluster_name)
+    if not parameters.enforce:
+        return []
+    namespace = parameters.cluster_namespace
+    name = permit_name(parameters.cluster_name)
     status = replace(ROLLOUT_PERMIT, plural=f"{ROLLOUT_PERMIT.plural}/status")
-    needed = ((ROLLOUT_PERMIT, "get"), (status, "update")) if parameters.enforce else ()
-    return [each for kind, verb in needed for each in missing_permissions(cluster, [kind], namespace, [verb], name)]
+    missing = missing_permissions(cluster, [ROLLOUT_PERMIT], namespace, ["get"], name)
+    return missing + missing_permissions(cluster, [status], namespace, ["update"], name)
 
 
 def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
@@ -68,19 +72,21 @@ def is_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
     The generated Role grants access only to the Leases of listed Clusters. Return True if the caller may create Leases
     but may not access this Cluster's. In enforce mode, always return False.
     """
-    namespace, name = parameters.cluster_namespace, lease_name(parameters.cluster_name)
-    if parameters.enforce or any(cluster.allowed(v, LEASE.group, LEASE.plural, namespace, name) for v in LEASE_NAMED):
+    if parameters.enforce:
+        return False
+    namespace = parameters.cluster_namespace
+    name = lease_name(parameters.cluster_name)
+    if any(cluster.allowed(verb, LEASE.group, LEASE.plural, namespace, name) for verb in LEASE_NAMED):
         return False
     return not missing_permissions(cluster, [LEASE], namespace, LEASE_CREATE)
 
 
 def missing_on_lease(cluster: ManagementCluster, parameters: Parameters, verbs: Iterable[str]) -> list[str]:
     """Return the permissions on the Cluster's Lease that the caller lacks, among `verbs`."""
-    name, wanted = lease_name(parameters.cluster_name), set(verbs)
-    return [
-        missing
-        for possible, named in ((LEASE_CREATE, ""), (LEASE_NAMED, name))
-        for missing in missing_permissions(
-            cluster, [LEASE], parameters.cluster_namespace, [verb for verb in possible if verb in wanted], named
-        )
-    ]
+    namespace = parameters.cluster_namespace
+    name = lease_name(parameters.cluster_name)
+    wanted = set(verbs)
+    unnamed_verbs = [verb for verb in LEASE_CREATE if verb in wanted]
+    named_verbs = [verb for verb in LEASE_NAMED if verb in wanted]
+    missing = missing_permissions(cluster, [LEASE], namespace, unnamed_verbs)
+    return missing + missing_permissions(cluster, [LEASE], namespace, named_verbs, name)

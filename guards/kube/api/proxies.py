@@ -6,6 +6,7 @@ from ipaddress import ip_address, ip_network
 from urllib.parse import urlsplit
 
 _DEFAULT_PORTS = {"http": 80, "https": 443}
+_LOOPBACK = ("127.0.0.0/8", "::1")
 
 
 def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | None:
@@ -20,9 +21,8 @@ def from_environment(url: str, environ: Mapping[str, str]) -> tuple[str, str] | 
         return None
     port = target.port or _DEFAULT_PORTS[target.scheme]
     entries = [entry.strip() for entry in _value(environ, "NO_PROXY").lower().split(",")]
-    if target.hostname == "localhost" or any(
-        _matches(entry, target.hostname, port) for entry in ("127.0.0.0/8", "::1", *entries)
-    ):
+    is_excluded = any(_matches(entry, target.hostname, port) for entry in (*_LOOPBACK, *entries))
+    if target.hostname == "localhost" or is_excluded:
         return None
     return variable, proxy if "://" in proxy else f"http://{proxy}"
 

@@ -26,20 +26,19 @@ class Budget:
 
 
 def pause(attempt: int, first: float = 0.2, cap: float = 5.0) -> float:
-    """Return the seconds to wait after attempt number `attempt` (from 0): exponential back-off with
-    up to 50% jitter.
-    """
+    """Return the seconds to wait after this attempt (from 0): exponential back-off with up to 50% jitter."""
     return min(cap, first * 2.0 ** min(attempt, _DOUBLINGS)) * random.uniform(0.5, 1.0)  # noqa: S311
 
 
 def retry_after(headers: Mapping[str, str]) -> float | None:
     """Return the seconds from a Retry-After header, given as a number or a date. None if it is missing or invalid."""
-    wish = headers.get("Retry-After")
-    if wish is None:
+    header = headers.get("Retry-After")
+    if header is None:
         return None
-    if wish.strip().isdecimal():
-        return min(float(wish), LONGEST_PAUSE)
-    until, date = http_date(wish), http_date(headers.get("Date"))
+    if header.strip().isdecimal():
+        return min(float(header), LONGEST_PAUSE)
+    until = http_date(header)
+    date = http_date(headers.get("Date"))
     if until is None or date is None:
         return None
     return min(max(0.0, (until - date).total_seconds()), LONGEST_PAUSE)

@@ -21,23 +21,26 @@ class Reviews:
     account: str = ""
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
-        what = f"may {self.account or 'I'} {verb} {resource}.{group} in {namespace}"
+        action = f"may {self.account or 'I'} {verb} {resource}.{group} in {namespace}"
         resource, _, subresource = resource.partition("/")
         attributes = {"verb": verb, "group": group, "resource": resource, "namespace": namespace}
-        attributes |= {"name": name} if name else {}
-        attributes |= {"subresource": subresource} if subresource else {}
+        if name:
+            attributes["name"] = name
+        if subresource:
+            attributes["subresource"] = subresource
         kind = "SubjectAccessReview" if self.account else "SelfSubjectAccessReview"
-        body = {"apiVersion": GROUP, "kind": kind, "spec": self._who() | {"resourceAttributes": attributes}}
+        body = {"apiVersion": GROUP, "kind": kind, "spec": self._subject() | {"resourceAttributes": attributes}}
         # A POST, but one that stores nothing: as repeatable as any read.
-        answer = self.calls.read(f"/apis/{GROUP}/{kind.lower()}s", what, body=body)
-        verdict = (answers.document(answer, what, GROUP, kind).get("status") or {}).get("allowed")
+        answer = self.calls.read(f"/apis/{GROUP}/{kind.lower()}s", action, body=body)
+        status = answers.document(answer, action, GROUP, kind).get("status") or {}
+        verdict = status.get("allowed")
         if not isinstance(verdict, bool):
-            raise Unreachable(f"{what}: the review has no verdict")
+            raise Unreachable(f"{action}: the review has no verdict")
         return verdict
 
-    def _who(self) -> Object:
+    def _subject(self) -> Object:
         if not self.account:
             return {}
-        everybody = ["system:serviceaccounts", "system:authenticated"]
-        groups = [*everybody, f"system:serviceaccounts:{self.account.split(':')[0]}"]
+        namespace = self.account.partition(":")[0]
+        groups = ["system:serviceaccounts", "system:authenticated", f"system:serviceaccounts:{namespace}"]
         return {"user": f"system:serviceaccount:{self.account}", "groups": groups}

@@ -17,14 +17,16 @@ def in_cluster(environ: Mapping[str, str], account: Path, monotonic: Callable[[]
 
     Raise NotConfigured if the ServiceAccount is incomplete.
     """
-    host, port = environ.get("KUBERNETES_SERVICE_HOST"), environ.get("KUBERNETES_SERVICE_PORT", "443")
+    host = environ.get("KUBERNETES_SERVICE_HOST")
+    port = environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
         raise NotConfigured(
             f"{account} is there, but KUBERNETES_SERVICE_HOST is not set. Next: pass --kubeconfig, or run in a pod"
         )
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
-    authority, namespace = account / "ca.crt", account / "namespace"
-    _text(authority, "the authority of the API server")
+    authority = account / "ca.crt"
+    namespace = account / "namespace"
+    _read_required(authority, "the authority of the API server")
 
     def load() -> Endpoint:
         return Endpoint(server, Token(account / "token", monotonic), ca=str(authority))
@@ -38,22 +40,25 @@ class Token:
     """A callable that returns the Authorization header for a token file, and rereads the file after TOKEN_AGE."""
 
     def __init__(self, path: Path, monotonic: Callable[[], float]) -> None:
-        self._path, self._monotonic = path, monotonic
-        self._header, self._read = "", float("-inf")
+        self._path = path
+        self._monotonic = monotonic
+        self._header = ""
+        self._read_at = float("-inf")
 
     def __call__(self) -> str:
-        if self._monotonic() - self._read >= TOKEN_AGE:
-            token = _text(self._path, "a token")
-            self._header, self._read = sendable(f"Bearer {token}", str(self._path)), self._monotonic()
+        if self._monotonic() - self._read_at >= TOKEN_AGE:
+            token = _read_required(self._path, "a token")
+            self._header = sendable(f"Bearer {token}", str(self._path))
+            self._read_at = self._monotonic()
         return self._header
 
 
-def _text(path: Path, expected: str) -> str:
+def _read_required(path: Path, expected: str) -> str:
     try:
-        text, seen = path.read_text().strip(), "is empty"
+        if text := path.read_text().strip():
+            return text
+        problem = "is empty"
     except OSError as error:
-        text, seen = "", str(error.strerror)
-    if not text:
-        poll = f"kubectl describe pod, and see what is mounted at {path.parent}"
-        raise NotConfigured(f"{path}: {seen}, expected {expected}. Next: {poll}")
-    return text
+        problem = str(error.strerror)
+    advice = f"kubectl describe pod, and see what is mounted at {path.parent}"
+    raise NotConfigured(f"{path}: {problem}, expected {expected}. Next: {advice}")

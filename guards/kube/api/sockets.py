@@ -14,9 +14,7 @@ from guards.kube.api.endpoint import Endpoint
 from guards.shared.text import split_login
 
 _PROBES = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
-"""client-go's TCP keep-alive settings: idle seconds (under both option names), the probe interval
-and the probe count.
-"""
+"""client-go's TCP keep-alive settings: idle seconds (under both option names), probe interval and probe count."""
 _KEEP_ALIVE = [
     *HTTPConnection.default_socket_options,
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
@@ -45,11 +43,11 @@ def pools(
     if endpoint.proxy:
         url, login = split_login(endpoint.proxy)
         headers = {"Proxy-Authorization": login} if login else None
-        made: PoolManager = ProxyManager(url, proxy_headers=headers, **settings)
+        manager: PoolManager = ProxyManager(url, proxy_headers=headers, **settings)
     else:
-        made = PoolManager(**settings)
-    made.pool_classes_by_scheme = _pool_classes(endpoint, opened, dial)
-    return made
+        manager = PoolManager(**settings)
+    manager.pool_classes_by_scheme = _pool_classes(endpoint, opened, dial)
+    return manager
 
 
 def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLContext:

@@ -13,7 +13,7 @@ def parse(data: bytes) -> Any:
     """Parse one UTF-8 JSON document. Raise ValueError for duplicate keys, non-finite numbers or deep nesting."""
     try:
         document = json.loads(
-            data.decode(), object_pairs_hook=_unique, parse_constant=_no_constant, parse_float=_finite
+            data.decode(), object_pairs_hook=_unique_keys, parse_constant=_reject_constant, parse_float=_finite_float
         )
     except RecursionError:
         raise ValueError("nested too deeply") from None
@@ -22,22 +22,22 @@ def parse(data: bytes) -> Any:
     return document
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if not pairs:
         return {}
-    found = dict(pairs)
-    if len(found) != len(pairs):
+    members = dict(pairs)
+    if len(members) != len(pairs):
         keys = [key for key, _ in pairs]
-        twice = next(key for key in keys if keys.count(key) > 1)
-        raise ValueError(f"the key {twice!r} appears twice in one object")
-    return found
+        duplicate = next(key for key in keys if keys.count(key) > 1)
+        raise ValueError(f"the key {duplicate!r} appears twice in one object")
+    return members
 
 
-def _no_constant(text: str) -> NoReturn:
+def _reject_constant(text: str) -> NoReturn:
     raise ValueError(f"{text} is not a JSON number")
 
 
-def _finite(text: str) -> float:
+def _finite_float(text: str) -> float:
     number = float(text)
     if math.isinf(number):
         raise ValueError(f"{text:.40} is too large a number")

@@ -23,9 +23,10 @@ from guards.kube.api.sockets import pools
 from guards.kube.errors import KubeError, Unreachable
 from guards.shared.text import split_login
 
-_PIECE = 65536
+_CHUNK_SIZE = 65536
 """The chunk size in bytes for reading a response body."""
-CERTIFICATE, TIMEOUT = "its certificate", TimeoutError.__name__
+CERTIFICATE = "its certificate"
+TIMEOUT = TimeoutError.__name__
 
 
 class ConnectionFailed(Unreachable):
@@ -83,16 +84,18 @@ class Transport:
     def __init__(self, endpoint: Endpoint, limits: Limits) -> None:
         self.endpoint = endpoint
         self._limits = limits
-        self._pools = pools(endpoint, self._opened, self._dial)
+        self._pools = pools(endpoint, self._keep_duplicate, self._dial)
         self._dialing: Future[socket.socket] = Future()
-        self._brake: socket.socket | None = None
-        self._late = False
+        self._duplicate: socket.socket | None = None
+        self._aborted = False
 
     def send(self, method: str, url: str, headers: dict[str, str], body: Any = None, *, seconds: float) -> Response:
         """Send one request and return its complete response within `seconds`, regardless of the status."""
         read = min(self._limits.read, seconds)
-        with self._exchange(partial(self._request, method, url, headers, body), read=read, total=seconds) as response:
-            return Response(response.status, response.headers, b"" if method == "HEAD" else self._read(response))
+        request = partial(self._request, method, url, headers, body)
+        with self._exchange(request, read=read, total=seconds) as response:
+            content = b"" if method == "HEAD" else self._read(response)
+            return Response(response.status, response.headers, content)
 
     @contextmanager
     def stream(
@@ -102,20 +105,22 @@ class Transport:
 
         Yield a pair: the response without its body, and an iterator over the body's chunks.
         """
-        with self._exchange(partial(self._request, "GET", url, headers, None), read=seconds, total=seconds) as response:
-            yield Response(response.status, response.headers, b""), iter(lambda: response.read1(_PIECE), b"")
+        request = partial(self._request, "GET", url, headers, None)
+        with self._exchange(request, read=seconds, total=seconds) as response:
+            chunks = iter(lambda: response.read1(_CHUNK_SIZE), b"")
+            yield Response(response.status, response.headers, b""), chunks
 
     def close(self) -> None:
         """Close all connections, aborting a request that another thread is waiting for."""
-        self._stop()
+        self._abort()
         self._pools.clear()
-        if self._brake is not None:
-            self._brake.close()
+        if self._duplicate is not None:
+            self._duplicate.close()
 
     @contextmanager
     def _exchange(self, request: Callable[[Timeout], BaseHTTPResponse], *, read: float, total: float) -> Iterator[Any]:
-        self._late = False
-        timer = threading.Timer(total, self._stop)
+        self._aborted = False
+        timer = threading.Timer(total, self._abort)
         timer.daemon = True
         timer.start()
         response: Any = None
@@ -123,7 +128,7 @@ class Transport:
             response = request(Timeout(connect=min(self._limits.connect, total), read=read))
             yield response
         except (HTTPError, OSError) as error:
-            if not self._late:
+            if not self._aborted:
                 kind, detail = _cause(error)
                 raise ConnectionFailed(f"{kind}: {detail}{self._route()}", kind) from error
         finally:
@@ -134,8 +139,8 @@ class Transport:
             if response is not None:
                 response.close()
             if unfinished:
-                self._let_go()
-        if self._late:
+                self._close_duplicate()
+        if self._aborted:
             # Also without an error: http.client takes a connection that ends within the headers for an empty answer.
             raise ConnectionFailed(f"no complete response within {total:.0f}s{self._route()}")
 
@@ -152,13 +157,14 @@ class Transport:
         encoding = response.headers.get("Content-Encoding", "identity")
         if encoding != "identity":
             raise Unreachable(f"the answer is encoded as {encoding!r:.60}, which was not asked for")
-        pieces, size = [], 0
-        while piece := response.read(_PIECE):
-            size += len(piece)
+        chunks = []
+        size = 0
+        while chunk := response.read(_CHUNK_SIZE):
+            size += len(chunk)
             if size > self._limits.body:
                 raise TooLarge(f"the answer is longer than {self._limits.body} bytes")
-            pieces.append(piece)
-        return b"".join(pieces)
+            chunks.append(chunk)
+        return b"".join(chunks)
 
     def _dial(self, connect: Callable[[], socket.socket]) -> socket.socket:
         """Resolve the host name and connect in another thread, and return the socket.
@@ -166,7 +172,7 @@ class Transport:
         Raise TimeoutError if the request's deadline passes first, or if `close` is called.
         """
         dialing = self._dialing = Future()
-        if self._late:
+        if self._aborted:
             raise TimeoutError
         threading.Thread(target=_connect, args=(connect, dialing), daemon=True).start()
         try:
@@ -174,41 +180,41 @@ class Transport:
         except CancelledError:
             raise TimeoutError from None
 
-    def _opened(self, connection: socket.socket) -> None:
+    def _keep_duplicate(self, connection: socket.socket) -> None:
         """Keep a duplicate of a new socket, so that the connection can be shut down at the deadline.
 
         The original cannot be used for that, because TLS takes it over. Shutting down the duplicate ends the same
         connection.
         """
-        if self._brake is not None:
-            self._brake.close()
-        self._brake = connection.dup()
-        if self._late:
-            self._stop()
+        if self._duplicate is not None:
+            self._duplicate.close()
+        self._duplicate = connection.dup()
+        if self._aborted:
+            self._abort()
 
-    def _stop(self) -> None:
-        self._late = True
+    def _abort(self) -> None:
+        self._aborted = True
         self._dialing.cancel()
         self._hang_up()
 
-    def _let_go(self) -> None:
+    def _close_duplicate(self) -> None:
         """Close the duplicate of the socket that is kept for aborting the request at its deadline.
 
         The connection stays open as long as the duplicate does. A server that keeps sending would fill the buffer and
         never notice that the client has gone.
         """
-        brake, self._brake = self._brake, None
-        if brake is not None:
-            brake.close()
+        duplicate, self._duplicate = self._duplicate, None
+        if duplicate is not None:
+            duplicate.close()
 
     def _hang_up(self) -> None:
         """Disconnect from the server by shutting the socket down.
 
         Just closing the socket would not be enough, because this object holds a second file descriptor for it.
         """
-        if self._brake is not None:
+        if self._duplicate is not None:
             with suppress(OSError):  # closed already
-                self._brake.shutdown(socket.SHUT_RDWR)
+                self._duplicate.shutdown(socket.SHUT_RDWR)
 
 
 def _connect(connect: Callable[[], socket.socket], dialing: Future[socket.socket]) -> None:

@@ -46,33 +46,31 @@ class Alarm:
     def __init__(self, sleep: Callable[[float], object]) -> None:
         self._sleep = sleep
         self._changed: set[Kind] = set()
-        self._rung = threading.Event()
+        self._has_changes = threading.Event()
         self._lock = threading.Lock()
 
     def mark(self, kind: Kind) -> None:
         with self._lock:
             self._changed.add(kind)
-            self._rung.set()
+            self._has_changes.set()
 
     def wait(self, seconds: float) -> frozenset[Kind]:
         """Wait up to `seconds` for a watch event, and return the kinds that changed.
 
         After the first event, wait a little longer to collect those that follow it closely.
         """
-        if self._rung.wait(seconds):
+        if self._has_changes.wait(seconds):
             self._sleep(min(COALESCE, seconds))
         with self._lock:
             changed = frozenset(self._changed)
             self._changed.clear()
-            self._rung.clear()
+            self._has_changes.clear()
             return changed
 
 
 @dataclass(frozen=True, slots=True)
 class Collection:
-    """One Kubernetes kind to watch, with two functions: one starts a watch, and the other returns the resourceVersion
-    of the latest list.
-    """
+    """One Kubernetes kind to watch."""
 
     kind: Kind
     begin: Open
@@ -83,67 +81,73 @@ class Collection:
 class Watcher:
     """Watches one Kubernetes kind for the life of the process, and restarts the watch after any failure.
 
-    If events may have been missed, it reports the kind as changed. Before each watch request it calls `turn`, a
+    If events may have been missed, it reports the kind as changed. Before each watch request it calls `throttle`, a
     function that blocks until the API rate limit allows the request.
     """
 
     def __init__(
         self,
-        of: Collection,
-        turn: Callable[[], object],
+        collection: Collection,
+        throttle: Callable[[], object],
         mark: Callable[[Kind], None],
         monotonic: Callable[[], float],
         stop: threading.Event,
     ) -> None:
-        self._of, self._turn, self._mark = of, turn, mark
-        self._monotonic, self._stop = monotonic, stop
+        self._collection = collection
+        self._throttle = throttle
+        self._mark = mark
+        self._monotonic = monotonic
+        self._stop = stop
         self._bookmark = 0
-        self._refused = 0
+        self._expired = 0
         """The resourceVersion that the API server last rejected as expired.
 
         After such a rejection, the watched kind is listed again. A later watch never asks to resume from this
         resourceVersion or an older one.
         """
-        self._lost = False
+        self._may_have_missed_events = False
 
     def run(self) -> None:
         failures = 0
         while not self._stop.is_set():
-            self._turn()
+            self._throttle()
             started = self._monotonic()
             try:
-                self._once()
+                self._watch_once()
                 failed = self._monotonic() - started < SHORTEST_WATCH
             except Exception:
                 # Catch bugs too: a dead thread would silently disable all early wake-ups.
-                failed, self._lost = True, True
-            failures = failures + 1 if failed else 0
+                failed = True
+                self._may_have_missed_events = True
             if failed:
-                self._stop.wait(pause(failures - 1, first=1.0, cap=LONGEST_BACKOFF))
+                self._stop.wait(pause(failures, first=1.0, cap=LONGEST_BACKOFF))
+                failures += 1
+            else:
+                failures = 0
 
-    def _once(self) -> None:
-        version = max(self._of.listed() or 0, self._bookmark)
-        begin_at = version if version > self._refused else None
-        with self._of.begin(begin_at, random.randint(*SECONDS)) as (answer, pieces):  # noqa: S311
+    def _watch_once(self) -> None:
+        version = max(self._collection.listed() or 0, self._bookmark)
+        begin_at = version if version > self._expired else None
+        with self._collection.begin(begin_at, random.randint(*SECONDS)) as (answer, pieces):  # noqa: S311
             if answer.status != 200:
-                self._mark(self._of.kind)
+                self._mark(self._collection.kind)
                 if answer.status == 410:
-                    self._refused = version
-                raise failure(answer, f"watch {self._of.kind}")
-            if self._lost:
-                self._lost = False
-                self._mark(self._of.kind)
+                    self._expired = version
+                raise failure(answer, f"watch {self._collection.kind}")
+            if self._may_have_missed_events:
+                self._may_have_missed_events = False
+                self._mark(self._collection.kind)
             for line in lines(pieces):
-                self._take(line, version)
+                self._handle_event(line, version)
 
-    def _take(self, line: bytes, begun_at: int) -> None:
+    def _handle_event(self, line: bytes, begun_at: int) -> None:
         version = bookmark(line)
         if version:
             self._bookmark = max(self._bookmark, version)
             return
-        self._mark(self._of.kind)
+        self._mark(self._collection.kind)
         if line.startswith(b'{"type":"ERROR"'):
-            self._refused = max(begun_at, self._bookmark)
+            self._expired = max(begun_at, self._bookmark)
             raise KubeError  # `run` restarts the watch, as after any other failure
 
 
