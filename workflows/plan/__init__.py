@@ -7,5 +7,6 @@ For a git range, the module `trees` loads the manifests of both commits, and the
 result lists the machines that are replaced or deleted, the deletions that `protect: true` rejects, and the findings of
 `verify` that concern the range. The package `accounting` finds the changes that cannot be evaluated.
 
-Three modules produce the output: `document` for `-o json`, `screen` for a terminal and `markdown` for a pull request.
+The module `document` builds the result, which `model` defines and `-o json` prints. The module `screen` renders it for
+a terminal, and `markdown` for a pull request.
 """

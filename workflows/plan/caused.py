@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from copy import copy
+from typing import NamedTuple
 
 from workflows.plan import rolling
 from workflows.verify.findings import Finding, Level
@@ -15,26 +16,44 @@ ABOUT_MACHINES = (*rolling.RULES, groups.misspelt, uncovered.misnamed)
 """The rules of which new warnings count too."""
 
 
+class Fingerprint(NamedTuple):
+    """What is equal for the same finding in two commits, even if its line has moved."""
+
+    rule: str
+    object: str
+    text: str
+
+
 def caused(after: Tree, before: Tree) -> Iterator[Finding]:
     """Yield each new error, whatever object it is on, and each new warning about machines."""
-    after, before = copy(after), copy(before)
-    after.not_checked, before.not_checked = [], []  # a plan lists only what was not checked for its rollouts
+    after = _scratch_copy(after)
+    before = _scratch_copy(before)
     before.verdicts = after.verdicts
     files = {*after.paths, *after.used}
     for rule in (*OF_WHAT_IS_APPLIED, *OF_FILES):
-        findings = [found for found in rule(after) if found.level is Level.ERROR or rule in ABOUT_MACHINES]
-        earlier = grouped((what_it_says(old), old) for old in rule(before)) if findings else {}
-        for found in findings:
-            if not any(_is_same(found, old, files) for old in earlier.get(what_it_says(found), ())):
-                yield found
+        findings = [finding for finding in rule(after) if finding.level is Level.ERROR or rule in ABOUT_MACHINES]
+        if not findings:
+            continue
+        earlier = grouped((fingerprint(old), old) for old in rule(before))
+        for finding in findings:
+            candidates = earlier.get(fingerprint(finding), ())
+            if not any(_is_same(finding, old, files) for old in candidates):
+                yield finding
 
 
-def _is_same(found: Finding, old: Finding, files: set[str]) -> bool:
-    """Two folders can have objects of the same name, so the file counts, unless the old one was renamed."""
-    has_worsened = found.level is Level.ERROR and old.level is not Level.ERROR
-    return not has_worsened and (old.place.path == found.place.path or old.place.path not in files)
+def fingerprint(finding: Finding) -> Fingerprint:
+    return Fingerprint(finding.rule, finding.object, re.sub(r":\d+\b", "", finding.text))
 
 
-def what_it_says(found: Finding) -> tuple[str, str, str]:
-    """Return what is equal for the same finding in two commits, even if its line has moved."""
-    return found.rule, found.object, re.sub(r":\d+\b", "", found.text)
+def _scratch_copy(tree: Tree) -> Tree:
+    """Return a copy with its own `not_checked`, because a plan lists only what was not checked for its rollouts."""
+    scratch = copy(tree)
+    scratch.not_checked = []
+    return scratch
+
+
+def _is_same(finding: Finding, old: Finding, files: set[str]) -> bool:
+    if finding.level is Level.ERROR and old.level is not Level.ERROR:
+        return False
+    # Two folders can have objects of the same name, so the file counts, unless the old one was renamed.
+    return old.place.path == finding.place.path or old.place.path not in files

@@ -39,18 +39,25 @@ def rolled(after: Tree, before: Tree) -> dict[Place, list[Change]]:
 
     Raises Malformed.
     """
-    found: dict[Place, list[Change]] = {}
+    by_place: dict[Place, list[Change]] = {}
     for pair in changes.both(after, before):
-        (applier, item), (had, old) = pair
-        if item.is_empty or old.is_empty:
-            continue
-        if item.is_pool and (why := tuple(dict.fromkeys(_why(after, before, pair)))):
-            place = place_of(after, (applier, item))
-            change = Change(place.cluster, place.namespace, written(item), version_of(old), why)
-            found.setdefault(place, []).append(change)
-        elif item.is_a(CLUSTER) and (made := of_class(Seen(after, applier, item), Seen(before, had, old))):
-            found.setdefault(place_of(after, (applier, item)), []).extend(made)
-    return found
+        for change in _changes_of(after, before, pair):
+            by_place.setdefault(place_of(after, pair.now), []).append(change)
+    return by_place
+
+
+def _changes_of(after: Tree, before: Tree, pair: Pair) -> Iterator[Change]:
+    _, new = pair.now
+    _, old = pair.was
+    if new.is_empty or old.is_empty:
+        return
+    if new.is_pool:
+        reasons = tuple(dict.fromkeys(_reasons(after, before, pair)))
+        if reasons:
+            place = place_of(after, pair.now)
+            yield Change(place.cluster, place.namespace, _as_pool(new), version_of(old), reasons)
+    elif new.is_a(CLUSTER):
+        yield from of_class(Seen(after, *pair.now), Seen(before, *pair.was))
 
 
 def place_of(tree: Tree, applied: Applied) -> Place:
@@ -58,7 +65,7 @@ def place_of(tree: Tree, applied: Applied) -> Place:
     return Place(applier.realm, item.namespace or applier.namespace, cluster_name(tree, applied))
 
 
-def written(item: Object) -> Pool:
+def _as_pool(item: Object) -> Pool:
     return replace(
         pools.written(item),
         kind=item.kind,
@@ -68,15 +75,19 @@ def written(item: Object) -> Pool:
     )
 
 
-def _why(after: Tree, before: Tree, pair: Pair) -> Iterator[str]:
-    yield from (each.text for each in pair.consequences if each.effect is Effect.REPLACES)
-    for new, former in renamed(after, before, *pair):
-        yield from (f"{new.kind} {field_name(path)}" for path in changes.edited(new, former))
+def _reasons(after: Tree, before: Tree, pair: Pair) -> Iterator[str]:
+    for consequence in pair.consequences:
+        if consequence.effect is Effect.REPLACES:
+            yield consequence.text
+    for new, old in renamed_templates(after, before, pair):
+        for path in changes.edited(new, old):
+            yield f"{new.kind} {field_name(path)}"
 
 
-def renamed(after: Tree, before: Tree, now: Applied, was: Applied) -> Iterator[tuple[Object, Object]]:
+def renamed_templates(after: Tree, before: Tree, pair: Pair) -> Iterator[tuple[Object, Object]]:
     """Yield each template that a pool now references under a new name, with the old template."""
-    earlier = {each.kind: each for _, each in referred(before, *was) if not each.is_a(CLUSTER)}
-    for _, each in referred(after, *now):
-        if each.kind in earlier and each.name != earlier[each.kind].name:
-            yield each, earlier[each.kind]
+    old_by_kind = {old.kind: old for _, old in referred(before, *pair.was) if not old.is_a(CLUSTER)}
+    for _, new in referred(after, *pair.now):
+        old = old_by_kind.get(new.kind)
+        if old is not None and new.name != old.name:
+            yield new, old

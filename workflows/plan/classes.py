@@ -4,54 +4,58 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from workflows.plan.commit import Change
-from workflows.verify.objects import Object
+from workflows.verify.objects import Object, grouped
 from workflows.verify.rules import pools, topology
 from workflows.verify.rules.class_changes import Seen, rolling
 
 
-def of_class(now: Seen, was: Seen) -> list[Change]:
+def of_class(after: Seen, before: Seen) -> list[Change]:
     """Return how a commit changes the pools that a Cluster gets from its ClusterClass.
 
     Empty if the Cluster has no ClusterClass. Raises Malformed.
     """
-    edited = {item.name: item for item, _ in rolling(now, was)}
-    made = edited | _pools(now)  # the latter have their strategies
-    reasons: dict[str, list[str]] = {}
-    for item, why in _rolling(now, was):
-        reasons.setdefault(item.name, []).append(why)
-    version, before = (each.cluster.root.text(*topology.TOPOLOGY, "version") for each in (now, was))
-    return [
-        Change(
-            cluster=now.cluster.name,
-            namespace=now.cluster.namespace,
-            pool=replace(
-                pools.written(made[name]), kind=made[name].kind, name=name, version=version, from_topology=True
-            ),
-            before=before,
-            why=tuple(why),
+    edited = {pool.name: pool for pool, _ in rolling(after, before)}
+    manifests = edited | _pools(after)  # the latter have their strategies
+    new_version = after.cluster.root.text(*topology.TOPOLOGY, "version")
+    old_version = before.cluster.root.text(*topology.TOPOLOGY, "version")
+
+    changes = []
+    for name, reasons in grouped(_reasons(after, before)).items():
+        manifest = manifests[name]
+        pool = replace(pools.written(manifest), kind=manifest.kind, name=name, version=new_version, from_topology=True)
+        change = Change(
+            cluster=after.cluster.name,
+            namespace=after.cluster.namespace,
+            pool=pool,
+            before=old_version,
+            why=tuple(reasons),
             only_topology_version=name not in edited,
         )
-        for name, why in reasons.items()
-    ]
+        changes.append(change)
+    return changes
 
 
 def _pools(seen: Seen) -> dict[str, Object]:
-    of_cluster = seen.tree, seen.applier, seen.cluster
-    return {item.name: item for item in (*topology.control_plane(*of_cluster), *topology.deployments(*of_cluster))}
+    control_plane = topology.control_plane(seen.tree, seen.applier, seen.cluster)
+    deployments = topology.deployments(seen.tree, seen.applier, seen.cluster)
+    return {pool.name: pool for pool in (*control_plane, *deployments)}
 
 
-def _rolling(now: Seen, was: Seen) -> Iterator[tuple[Object, str]]:
-    """Yield each pool of a ClusterClass-based Cluster whose machines a commit replaces, with the reason.
+def _reasons(after: Seen, before: Seen) -> Iterator[tuple[str, str]]:
+    """Yield the name of each pool whose machines the commit replaces, once with each reason."""
+    new_version = after.version.value
+    old_version = before.version.value
+    if after.cluster.root.at(*topology.TOPOLOGY) and new_version != old_version:
+        # A new version reaches the control plane, and each worker pool that has machines at both ends of the range.
+        had_machines = set(_workers_with_machines(before.cluster))
+        for name, pool in _pools(after).items():
+            if pool.adapter or (name in had_machines and not pool.is_empty):
+                yield name, f"topology.version {old_version} → {new_version}"
+    for pool, place in rolling(after, before):
+        yield pool.name, f"ClusterClass or topology change in {place.path}:{place.line}"
 
-    `was` and `now` are the Cluster before and after the commit. A new Kubernetes version affects all pools, one after
-    another.
-    """
-    version, before = now.version.value, was.version.value
-    if now.cluster.root.at(*topology.TOPOLOGY) and version != before:
-        filled = (pool for pool in topology.pools_of(was.cluster) if pool.text("replicas") != "0")
-        had = {f"{was.cluster.name}-{pool.text('name')}" for pool in filled}
-        for name, item in _pools(now).items():
-            if item.adapter or (name in had and not item.is_empty):
-                yield item, f"topology.version {before} → {version}"
-    for item, place in rolling(now, was):
-        yield item, f"ClusterClass or topology change in {place.path}:{place.line}"
+
+def _workers_with_machines(cluster: Object) -> Iterator[str]:
+    for entry in topology.pools_of(cluster):
+        if entry.text("replicas") != "0":
+            yield f"{cluster.name}-{entry.text('name')}"

@@ -22,8 +22,8 @@ from workflows.terminal.options import (
 if TYPE_CHECKING:
     from workflows.live.insight import Insight
     from workflows.plan.ahead import Ahead
-    from workflows.plan.document import Commits, Plan
     from workflows.plan.files import Files
+    from workflows.plan.model import Commits, Plan
 
 EXAMPLES = """\b
 examples:
@@ -75,20 +75,22 @@ def plan(  # noqa: PLR0913
         if is_given and not git:
             example = f"{flag} apps" if flag == "--unrelated" else flag
             raise Problem(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
-    files = _read(git, with_helm(helm), tuple(unrelated or ())) if git else None
+    files = _read_range(git, with_helm(helm), tuple(unrelated or ())) if git else None
     if files and not (which.kubeconfig or which.context):
         flags = {"site": which.site, "namespace": which.namespace, **as_flags(which.given)}
         warn(no_effect("with --git, unless you pass --context or --kubeconfig", **flags))
-        found: Plan | Commits = of_files(files)
+        document: Plan | Commits = of_files(files)
     else:
-        found = of_cluster(*_look_ahead(which, files), files)
-    _tell(found, output, files=list_files)
-    for line in files.notes if files else ():
-        say(printable(line, 900))
-    raise typer.Exit(found.exit)
+        ahead, insights = _look_ahead(which, files)
+        document = of_cluster(ahead, insights, files)
+    _print(document, output, files=list_files)
+    if files:
+        for note in files.notes:
+            say(printable(note, 900))
+    raise typer.Exit(document.exit)
 
 
-def _read(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "Files":
+def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "Files":
     from guards.kube.errors import Malformed
     from workflows.plan.files import NoPools, read
     from workflows.verify.deadline import SECONDS, at_most
@@ -118,28 +120,29 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
     from workflows.plan.storage import in_place_insights, storage_insights
     from workflows.plan.undrained import undrained_insights
 
-    where = which.target()
-    warn(where.unused)
-    everything = replace(where, parameters=where.parameters.model_copy(update={"scope": Scope.ALL}))
+    target = which.target()
+    warn(target.unused)
+    all_pools = replace(target, parameters=target.parameters.model_copy(update={"scope": Scope.ALL}))
     with which.connected() as client:
         try:
-            ahead = look_ahead(reader(client, everything), where.parameters, files, where.deadline, where.given)
+            ahead = look_ahead(reader(client, all_pools), target.parameters, files, target.deadline, target.given)
         except Unreadable as error:
             raise Problem(error.exit, str(error)) from error
         ahead = replace(ahead, credential_ends=certificate_ends(client.connection.endpoint.certificate))
-        steps = (*hook_insights(where.parameters.hooks), *storage_insights(where.parameters.storage))
-        in_place = in_place_insights(client, where.parameters.storage or ahead.poll.parameters.storage)
+        steps = (*hook_insights(target.parameters.hooks), *storage_insights(target.parameters.storage))
+        in_place = in_place_insights(client, target.parameters.storage or ahead.poll.parameters.storage)
         undrained = undrained_insights(client, ahead)
-        return ahead, (*check_insights(client, ahead.now, where.parameters), *undrained, *in_place, *steps)
+        checks = check_insights(client, ahead.now, target.parameters)
+        return ahead, (*checks, *undrained, *in_place, *steps)
 
 
-def _tell(found: "Plan | Commits", output: Form, *, files: bool) -> None:
+def _print(document: "Plan | Commits", output: Form, *, files: bool) -> None:
     from workflows.plan.markdown import markdown
     from workflows.plan.screen import names, screen
     from workflows.status.show import show_lines
 
     if output is Form.TABLE:
-        return show_lines(partial(screen, found, files=files), console())
+        return show_lines(partial(screen, document, files=files), console())
     if output is Form.MARKDOWN:
-        return typer.echo("\n".join(markdown(found, files=files)))
-    return emit(found.model_dump(mode="json", by_alias=True), Output(output.value), table="", name=names(found))
+        return typer.echo("\n".join(markdown(document, files=files)))
+    return emit(document.model_dump(mode="json", by_alias=True), Output(output.value), table="", name=names(document))

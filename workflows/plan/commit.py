@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from guards.core.model import Machine, MachineSet, Pool, Snapshot
+from guards.core.model import MachineSet, Pool, Snapshot
 from guards.core.rollout.rules.exemptions import left_to_delete
 from guards.parameters import Scope
 
@@ -62,33 +62,39 @@ class Removal:
 
 def applied(snapshot: Snapshot, changes: Iterable[Change]) -> Snapshot:
     """Return the snapshot after the changes, with every machine of the changed pools marked as outdated."""
-    changed = {(change.pool.kind, change.pool.name): change for change in changes}
-    found = {(pool.scope, pool.name): changed.get((pool.kind, pool.name)) for pool in snapshot.pools}
-    changed_pools = (pool for pool in snapshot.pools if found[pool.scope, pool.name])
-    outdated_notes = {note for pool in changed_pools for note in left_to_delete(snapshot, pool.uid)}
-    return replace(
-        snapshot,
-        notes=tuple(note for note in snapshot.notes if note not in outdated_notes),
-        pools=tuple(_pool(pool, found[pool.scope, pool.name]) for pool in snapshot.pools),
-        machines=tuple(_machine(machine, found.get((machine.scope, machine.pool))) for machine in snapshot.machines),
-    )
+    by_pool = {(change.pool.kind, change.pool.name): change for change in changes}
+    pools = []
+    reasons: dict[tuple[Scope, str], tuple[str, ...]] = {}
+    stale_notes: set[str] = set()
+    for pool in snapshot.pools:
+        change = by_pool.get((pool.kind, pool.name))
+        if change:
+            reasons[pool.scope, pool.name] = change.why
+            stale_notes.update(left_to_delete(snapshot, pool.uid))
+            pool = _with_spec(pool, change.pool)
+        pools.append(pool)
+
+    machines = []
+    for machine in snapshot.machines:
+        if (machine.scope, machine.pool) in reasons:
+            machine = replace(machine, outdated=reasons[machine.scope, machine.pool])
+        machines.append(machine)
+
+    notes = tuple(note for note in snapshot.notes if note not in stale_notes)
+    return replace(snapshot, notes=notes, pools=tuple(pools), machines=tuple(machines))
 
 
-def _pool(pool: Pool, change: Change | None) -> Pool:
-    if change is None:
-        return pool
-    written = change.pool
+def _with_spec(pool: Pool, in_git: Pool) -> Pool:
+    machine_sets = [replace(machine_set, outdated=True) for machine_set in pool.sets]
+    if machine_sets:
+        machine_sets.append(NEW_SET)
     return replace(
         pool,
         generation=pool.generation + 1,  # the last run's outcome applies to the old generation
-        version=written.version or pool.version,
-        strategy=written.strategy,
+        version=in_git.version or pool.version,
+        strategy=in_git.strategy,
         wrong_strategy="",  # both follow from the strategy at the next poll
         left_to_delete=0,
-        skipped_checks=written.skipped_checks,
-        sets=(*(replace(each, outdated=True) for each in pool.sets), NEW_SET) if pool.sets else (),
+        skipped_checks=in_git.skipped_checks,
+        sets=tuple(machine_sets),
     )
-
-
-def _machine(machine: Machine, change: Change | None) -> Machine:
-    return replace(machine, outdated=change.why) if change else machine

@@ -1,6 +1,4 @@
-"""Predict from git which clusters will be in enforce mode when a commit is applied, and what will
-start their rollout.
-"""
+"""Predict from git which clusters are in enforce mode when a commit is applied, and what starts their rollout."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
@@ -25,9 +23,12 @@ def enforced(after: Tree, before: Tree, gaps: Mapping[Place, list[Gap]]) -> dict
     If the commits themselves turn on enforce mode for a cluster, it is left out: its rollout could start before its
     gate is installed. So is a cluster whose gate misses a pool. `gaps` has the clusters to consider.
     """
-    both = _gated_places(after) & _gated_places(before)
-    sound = (place for place in gaps if not any(gap.is_fault for gap in gaps[place]))
-    return {place: names_in(after, place, "workerOrder") for place in sound if place in both}
+    gated_throughout = _gated_places(after) & _gated_places(before)
+    worker_orders = {}
+    for place in gaps:
+        if place in gated_throughout and not any(gap.is_fault for gap in gaps[place]):
+            worker_orders[place] = names_in(after, place, "workerOrder")
+    return worker_orders
 
 
 def gaps_at(tree: Tree, places: Collection[Place]) -> dict[Place, list[Gap]]:
@@ -63,15 +64,16 @@ def values_at(tree: Tree, place: Place) -> Mapping[str, str]:
 
     Empty if the tree does not apply that template.
     """
-    applier = next((each for each in tree.subjects if each.realm == place.realm), None)
-    return run_values(tree, applier, place.namespace, place.cluster) if applier else {}
+    for applier in tree.subjects:
+        if applier.realm == place.realm:
+            return run_values(tree, applier, place.namespace, place.cluster)
+    return {}
 
 
 def names_in(tree: Tree, place: Place, parameter: str) -> tuple[str, ...]:
-    """Return the items of one comma-separated run parameter of a cluster, read from the WorkflowTemplate in the git
-    tree.
-    """
-    return tuple(filter(None, values_at(tree, place).get(parameter, "").split(",")))
+    """Return the items of one comma-separated run parameter of a cluster."""
+    value = values_at(tree, place).get(parameter, "")
+    return tuple(name for name in value.split(",") if name)
 
 
 def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: Sequence[Gap]) -> Insight:
@@ -80,12 +82,14 @@ def how_it_starts(namespace: str, cluster: str, scopes: Iterable[Scope], gaps: S
     `scopes` says whether the commit changes the control plane, the workers or both.
     """
     submit = cli_hint("submit", cluster, namespace or "")
-    impact = "The control plane goes first. Its change triggers a run; if the trigger is off, submit one."
-    held = "machine"
-    if Scope.CONTROL_PLANE not in scopes:
+    if Scope.CONTROL_PLANE in scopes:
+        held = "machine"
+        impact = "The control plane goes first. Its change triggers a run; if the trigger is off, submit one."
+    else:
         held = "worker"  # the commit may also change an unsupported control plane, which is not gated
-        impact, submit = "A change of workers alone triggers no run: submit one.", f"{submit} --scope workers"
-    what = f"{cluster} is in enforce mode: after the sync, each {held} is held until a run permits its removal"
+        impact = "A change of workers alone triggers no run: submit one."
+        submit += " --scope workers"
+    text = f"{cluster} is in enforce mode: after the sync, each {held} is held until a run permits its removal"
     if gaps:
-        what += f", except in {few(dict.fromkeys(str(gap.pool) for gap in gaps))}"
-    return Insight(level=Level.INFO, what=what, impact=impact, commands=(f"{submit} --watch",))
+        text += f", except in {few(dict.fromkeys(str(gap.pool) for gap in gaps))}"
+    return Insight(level=Level.INFO, what=text, impact=impact, commands=(f"{submit} --watch",))

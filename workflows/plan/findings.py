@@ -1,17 +1,18 @@
 """Collect the findings about a git range, and keep those that it causes or needs."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.warnings import warnings
-from workflows.plan.caused import caused, what_it_says
+from workflows.plan.caused import caused, fingerprint
 from workflows.plan.changes import Place
 from workflows.plan.commit import Change
 from workflows.plan.futile import futile
-from workflows.plan.relevance import sorted_out
-from workflows.plan.rolling import Sorted, of_rollouts
+from workflows.plan.relevance import build_problems
+from workflows.plan.rolling import Candidate, of_rollouts
 from workflows.plan.templates import Missing
+from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level
 from workflows.verify.judge import OF_A_CHANGE, broken
 from workflows.verify.rules import appliers, gate, groups, pruned, uncovered
@@ -22,51 +23,93 @@ Rolled = Mapping[Place, Sequence[Change]]
 
 def findings(accounting: Accounting, since: str, rolled: Rolled, missing: list[Missing]) -> tuple[list[Finding], int]:
     """Return the findings that concern the range, and the number of the others."""
-    after, before = accounting.machines.after, accounting.machines.before
+    after = accounting.machines.after
+    before = accounting.machines.before
     of_the_tree = list(_of_the_tree(accounting, rolled))
-    every = list(of_the_tree)
-    for rule in OF_A_CHANGE:
-        if rule is not pruned.pruned:  # the plan lists those pools itself
-            every += [(each, True) for each in rule(after, before, since)]
-    every += [(each.finding, each.is_new or _is_needed(each, rolled)) for each in missing]
-    every += [(each, True) for each in futile(after, before, rolled)]
-    reported = {("reference", each.finding.place, each.reference.kind) for each in missing}
+    candidates = [*of_the_tree, *_of_the_change(after, before, since, rolled, missing)]
+
     of_rules = list(of_rollouts(after, rolled))
-    for found, concerns in (*of_rules, *_newly_caused(after, before, [*every, *of_rules])):
-        if (found.rule, found.place, found.missing) not in reported:
-            every.append((found, concerns))
-    explained = {each.place for each, concerns in of_the_tree if concerns and each.rule != "unread"}
-    doubts = (each for each in accounting.doubts if each.at not in explained)
-    kept = [*warnings(doubts, since), *accounting.findings, *(each for each, concerns in every if concerns)]
-    shown = {(what_it_says(found), found.place) for found in kept}
-    return kept, len({(what_it_says(found), found.place) for found, _ in every} - shown)
+    of_rules += _newly_caused(after, before, candidates + of_rules)
+    # A missing template is a broken reference too, and has been reported in more detail.
+    duplicates = {("reference", template.finding.place, template.reference.kind) for template in missing}
+    for finding, is_relevant in of_rules:
+        if (finding.rule, finding.place, finding.missing) not in duplicates:
+            candidates.append(Candidate(finding, is_relevant))
+
+    # A doubt needs no warning if a finding at the same place gives its cause.
+    explained = {finding.place for finding in _relevant(of_the_tree) if finding.rule != "unread"}
+    doubts = [doubt for doubt in accounting.doubts if doubt.at not in explained]
+    shown = [*warnings(doubts, since), *accounting.findings, *_relevant(candidates)]
+    hidden = {_key(candidate.finding) for candidate in candidates} - {_key(finding) for finding in shown}
+    return shown, len(hidden)
 
 
-def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Sorted]:
-    after, before = accounting.machines.after, accounting.machines.before
-    names = {(place.realm, name) for place in rolled for name in (place.cluster, *(c.pool.name for c in rolled[place]))}
-    rolling = {by for by, item in after.judged if pruned.has_machines(item) and (by.realm, item.name) in names}
-    yield from sorted_out(accounting, after, before, rolling)
-    touched = {str(each.item) for each in accounting.differences}
-    yield from ((each, True) for each in appliers.unlisted(after) if each.object in touched)
-    yield from ((found, found.object in touched) for found in groups.misspelt(after))
+def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Candidate]:
+    after = accounting.machines.after
+    yield from build_problems(accounting, after, accounting.machines.before, _rolling_appliers(after, rolled))
+
+    touched = {str(difference.item) for difference in accounting.differences}
+    for finding in appliers.unlisted(after):
+        if finding.object in touched:
+            yield Candidate(finding, is_relevant=True)
+    for finding in groups.misspelt(after):
+        yield Candidate(finding, is_relevant=finding.object in touched)
     # A cluster that rolls out may be the one that has no gate, because the config file misspells it.
-    yield from ((found, bool(rolled) or found.object in touched) for found in uncovered.misnamed(after))
+    for finding in uncovered.misnamed(after):
+        yield Candidate(finding, is_relevant=bool(rolled) or finding.object in touched)
     # Nobody may learn only from the next change of machines that the gate misses them.
-    yield from ((finding, True) for finding in gate.ungated(after))
+    for finding in gate.ungated(after):
+        yield Candidate(finding, is_relevant=True)
 
 
-def _newly_caused(after: Tree, before: Tree, sorted_so_far: list[Sorted]) -> Iterator[Sorted]:
+def _rolling_appliers(tree: Tree, rolled: Rolled) -> set[Applier]:
+    """Return the appliers of the pools that roll out, and of their Clusters."""
+    names = set()
+    for place, changes in rolled.items():
+        names.add((place.realm, place.cluster))
+        names.update((place.realm, change.pool.name) for change in changes)
+    return {
+        applier for applier, item in tree.judged if pruned.has_machines(item) and (applier.realm, item.name) in names
+    }
+
+
+def _of_the_change(
+    after: Tree, before: Tree, since: str, rolled: Rolled, missing: list[Missing]
+) -> Iterator[Candidate]:
+    for rule in OF_A_CHANGE:
+        if rule is pruned.pruned:
+            continue  # the plan lists those pools itself
+        for finding in rule(after, before, since):
+            yield Candidate(finding, is_relevant=True)
+    for template in missing:
+        yield Candidate(template.finding, is_relevant=template.is_new or _is_needed(template, rolled))
+    for finding in futile(after, before, rolled):
+        yield Candidate(finding, is_relevant=True)
+
+
+def _newly_caused(after: Tree, before: Tree, candidates: list[Candidate]) -> Iterator[Candidate]:
     """Yield the new findings that are not shown already."""
-    shown = {(what_it_says(found), found.place) for found, concerns in sorted_so_far if concerns}
+    shown = {_key(finding) for finding in _relevant(candidates)}
     of_builds = set(broken(after))
-    for found in caused(after, before):
-        if (what_it_says(found), found.place) not in shown:
-            # `sorted_out` has kept each build error that can affect a machine.
-            yield replace(found, level=Level.WARNING) if found in of_builds else found, True
+    for finding in caused(after, before):
+        if _key(finding) in shown:
+            continue
+        if finding in of_builds:  # `build_problems` has kept each build error that can affect a machine
+            finding = replace(finding, level=Level.WARNING)
+        yield Candidate(finding, is_relevant=True)
 
 
-def _is_needed(missing: Missing, rolled: Rolled) -> bool:
-    """A pool that keeps its machines needs no template."""
-    user = missing.reference.of
-    return not user.is_pool or any(user.name == each.pool.name for each in rolled.get(missing.place, ()))
+def _is_needed(template: Missing, rolled: Rolled) -> bool:
+    """Return whether the rollout needs the template. A pool that keeps its machines needs none."""
+    referrer = template.reference.of
+    if not referrer.is_pool:
+        return True
+    return any(change.pool.name == referrer.name for change in rolled.get(template.place, ()))
+
+
+def _relevant(candidates: list[Candidate]) -> list[Finding]:
+    return [candidate.finding for candidate in candidates if candidate.is_relevant]
+
+
+def _key(finding: Finding) -> Hashable:
+    return fingerprint(finding), finding.place

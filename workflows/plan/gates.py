@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.shared.naming import permit_name
 from workflows.live.insight import Insight, Level
@@ -15,32 +16,48 @@ from workflows.verify.tree import Tree
 RULE = "gate"
 _POLICY = "ValidatingAdmissionPolicy"
 
-Gate = tuple[str, str]
-"""The namespace and name of a cluster."""
+
+class _Gate(NamedTuple):
+    namespace: str
+    cluster: str
 
 
 def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[Insight]:
-    """Yield a notice for each new gate. A gate that goes is recorded as a doubt: it may be holding a rollout now."""
-    now, was = (list(_gates(tree)) for tree in (after, before))
-    counts = [Counter(gate for gate, _ in each) for each in (now, was)]
-    for _, cluster in counts[0] - counts[1]:
+    """Yield a notice for each new gate. A removed gate is recorded as a doubt: it may be holding a rollout now."""
+    # Gates are counted, because several management clusters can each have a cluster of the same name.
+    new_counts = Counter(gate for gate, _ in _gates(after))
+    old_gates = list(_gates(before))
+    old_counts = Counter(gate for gate, _ in old_gates)
+
+    for gate in new_counts - old_counts:
         yield Insight(
             level=Level.INFO,
             rule=RULE,
-            what=f"This range installs the gate of {cluster}",
+            what=f"This range installs the gate of {gate.cluster}",
             impact="It may be applied last, so it is not counted on for the changes of this range.",
         )
-    for gate, parts in {gate: parts for gate, parts in was if gate in counts[1] - counts[0]}.items():
-        text = "is removed by this range: machines that it holds are then replaced without permits"
-        doubt = Doubt(f"the gate of {gate[1]}", parts[0].place(), text, frozenset(), None, Place("", *gate), True)
-        accounting.add(doubt, parts)
+    for gate, parts in dict(old_gates).items():
+        if new_counts[gate] < old_counts[gate]:
+            doubt = Doubt(
+                name=f"the gate of {gate.cluster}",
+                at=parts[0].place(),
+                text="is removed by this range: machines that it holds are then replaced without permits",
+                files=frozenset(),
+                cluster=Place("", gate.namespace, gate.cluster),
+                is_firm=True,
+            )
+            accounting.add(doubt, parts)
 
 
-def _gates(tree: Tree) -> Iterator[tuple[Gate, list[Object]]]:
-    """Yield each gate in force, with its parts."""
-    parts = {(item.kind, item.name): item for _, item in tree.judged if item.kind in (_POLICY, "Namespace")}
+def _gates(tree: Tree) -> Iterator[tuple[_Gate, list[Object]]]:
+    """Yield each gate in force with its parts: the binding, then the policy and the Namespace if the tree has them."""
+    policies = {item.name: item for _, item in tree.judged if item.kind == _POLICY}
+    namespaces = {item.name: item for _, item in tree.judged if item.kind == "Namespace"}
     for applier, binding in tree.judged:
-        if (permit := permit_of(binding)) and not why_inactive(tree, applier, binding):
-            name, policy = binding.root.text("spec", "paramRef", "namespace"), binding.root.text("spec", "policyName")
-            namespace, rules = parts.get(("Namespace", name)), parts.get((_POLICY, policy))
-            yield (name, permit.removeprefix(permit_name(""))), [binding, *filter(None, (rules, namespace))]
+        permit = permit_of(binding)
+        if not permit or why_inactive(tree, applier, binding):
+            continue
+        namespace = binding.root.text("spec", "paramRef", "namespace")
+        cluster = permit.removeprefix(permit_name(""))
+        parts = [binding, policies.get(binding.root.text("spec", "policyName")), namespaces.get(namespace)]
+        yield _Gate(namespace, cluster), [part for part in parts if part]

@@ -11,8 +11,9 @@ def hook_insights(parameter: str) -> Iterator[Insight]:
     """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
     phases = []
     for phase in Phase:
-        if names := _in_order(parameter, phase):
-            phases.append(f"{phase} {', '.join(_with_pools(parameter, phase, name) for name in names)}")
+        labels = [_with_pools(parameter, phase, name) for name in _in_order(parameter, phase)]
+        if labels:
+            phases.append(f"{phase} {', '.join(labels)}")
     if phases:
         yield Insight(level=Level.INFO, what=f"hooks: {'; '.join(phases)}")
 
@@ -23,11 +24,13 @@ def _in_order(parameter: str, phase: Phase) -> list[str]:
     pairs: set[tuple[str, str]] = set()
     for pool in pools:
         pairs.update(pairwise(hooks_of(parameter, phase, [pool])))
-    ordered, left = [], list(hooks_of(parameter, phase, pools))
-    while left:
-        blocked = {later for earlier, later in pairs if earlier in left}
-        first = next((name for name in left if name not in blocked), left[0])
-        left.remove(first)
+    ordered = []
+    remaining = list(hooks_of(parameter, phase, pools))
+    while remaining:
+        blocked = {later for earlier, later in pairs if earlier in remaining}
+        # If two pools disagree on the order, every hook is blocked.
+        first = next((name for name in remaining if name not in blocked), remaining[0])
+        remaining.remove(first)
         ordered.append(first)
     return ordered
 

@@ -3,7 +3,6 @@
 With no control-plane controller, nothing protects their etcd quorum.
 """
 
-from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from guards.core.wording import few
@@ -20,26 +19,43 @@ CONTROL_PLANE_LABEL = "cluster.x-k8s.io/control-plane"
 
 
 def is_control_plane_machine(item: Object) -> bool:
-    return (
-        item.is_machine_kind and item.kind == MACHINE and CONTROL_PLANE_LABEL in item.root.entries("metadata", "labels")
-    )
+    if not item.is_machine_kind or item.kind != MACHINE:
+        return False
+    return CONTROL_PLANE_LABEL in item.root.entries("metadata", "labels")
 
 
 def lost_members(after: Tree, removals: Mapping[Place, Sequence[Removal]]) -> Iterator[Insight]:
-    """Yield a warning or an error for each cluster in which the commits delete control-plane Machines that no
-    controller manages.
+    """Report each cluster in which the commits delete control-plane Machines that no controller manages.
 
-    It is a warning if one Machine is deleted and at least three remain. It is an error if several are deleted or fewer
-    than three remain. Nothing is reported if the whole Cluster is deleted.
+    It is a warning if one Machine is deleted and at least three remain, and otherwise an error. Nothing is reported if
+    the whole Cluster is deleted.
     """
-    kept = [(place_of(after, each), each[1]) for each in after.judged if has_machines(each[1])]
-    members = Counter(place for place, item in kept if is_control_plane_machine(item))
-    for place in sorted(removals.keys() & {place for place, _ in kept}):
-        machines = (each for each in removals[place] if each.kind == MACHINE and each.scope is Scope.CONTROL_PLANE)
-        if gone := [each.name for each in machines if each.deleted]:
-            yield Insight(
-                level=Level.ERROR if len(gone) > 1 or members[place] < 3 else Level.WARNING,
-                rule="control-plane-size",
-                what=f"Control-plane Machine {few(gone)}: deleted without a permit, and {members[place]} would remain",
-                impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
-            )
+    members = _count_members(after)
+    for place in sorted(removals.keys() & members.keys()):
+        deleted = [removal.name for removal in removals[place] if _deletes_a_member(removal)]
+        if not deleted:
+            continue
+        remaining = members[place]
+        yield Insight(
+            level=Level.ERROR if len(deleted) > 1 or remaining < 3 else Level.WARNING,
+            rule="control-plane-size",
+            what=f"Control-plane Machine {few(deleted)}: deleted without a permit, and {remaining} would remain",
+            impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
+        )
+
+
+def _count_members(tree: Tree) -> dict[Place, int]:
+    """Return the number of standalone control-plane Machines for every cluster of the tree, even if it is zero."""
+    members: dict[Place, int] = {}
+    for applier, item in tree.judged:
+        if not has_machines(item):
+            continue
+        place = place_of(tree, (applier, item))
+        members.setdefault(place, 0)
+        if is_control_plane_machine(item):
+            members[place] += 1
+    return members
+
+
+def _deletes_a_member(removal: Removal) -> bool:
+    return removal.kind == MACHINE and removal.scope is Scope.CONTROL_PLANE and bool(removal.deleted)

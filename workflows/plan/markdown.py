@@ -6,51 +6,84 @@ from collections.abc import Iterator
 from guards.shared.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.screen import MARKS
-from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import reasons, shown
-from workflows.plan.screen import about, about_removal, headline, nothing, plans_of, time_of, title, versions_of
+from workflows.plan.screen import (
+    about,
+    about_removal,
+    headline,
+    headline_without_plans,
+    plans_of,
+    time_of,
+    title,
+    versions_of,
+)
 
 MARKUP = re.compile(r"([\\`*_\[\]<>|~])")
 
 
-def markdown(found: Plan | Commits, *, files: bool = False) -> Iterator[str]:
-    if not plans_of(found):
-        yield from (_plain(nothing(found)), "")
-    for plan in plans_of(found):
-        yield from (f"### {_plain(title(plan))}", "", _plain(headline(plan)), "")
-        if facts := ", ".join(filter(None, (versions_of(plan), time_of(plan)))):
-            yield from (_plain(facts), "")
-        if rows := (*map(_row, plan.pools), *map(_removal, plan.removals)):
-            yield from ("| pool | machines | because |", "|---|---|---|", *rows, "")
-    for insight in shown(found):
-        yield from _insight(insight)
-    if files and found.files:
-        yield from ("", "| file | status | because |", "|---|---|---|")
-        yield from (f"| {_plain(each.path)} | {each.status} | {_plain(each.why)} |" for each in found.files)
+def markdown(document: Plan | Commits, *, files: bool = False) -> Iterator[str]:
+    """Yield the lines of the comment. With `files`, it ends with a table of the changed files."""
+    plans = plans_of(document)
+    if not plans:
+        yield _escape(headline_without_plans(document))
+        yield ""
+    for plan in plans:
+        for block in _blocks(plan):
+            yield from block
+            yield ""
+    for insight in shown(document):
+        yield from _bullet(insight)
+    if files and document.files:
+        rows = [_row(_escape(file.path), file.status, _escape(file.why)) for file in document.files]
+        yield ""
+        yield from _table(("file", "status", "because"), rows)
 
 
-def _row(pool: PoolPlan) -> str:
-    machines = (f"{turn if pool.in_order else '-'} {_plain(each.name)}" for turn, each in enumerate(pool.machines, 1))
-    cells = (
-        f"{pool.kind} {_plain(pool.name)}",
-        "<br>".join((_plain(about(pool)), *machines)),
-        "<br>".join(map(_plain, reasons(pool.why))),
-    )
+def _blocks(plan: Plan) -> Iterator[list[str]]:
+    yield [f"### {_escape(title(plan))}"]
+    yield [_escape(headline(plan))]
+    facts = [fact for fact in (versions_of(plan), time_of(plan)) if fact]
+    if facts:
+        yield [_escape(", ".join(facts))]
+    rows = [_pool_row(pool) for pool in plan.pools]
+    rows += [_removal_row(removal) for removal in plan.removals]
+    if rows:
+        yield _table(("pool", "machines", "because"), rows)
+
+
+def _pool_row(pool: PoolPlan) -> str:
+    machines = [_escape(about(pool))]
+    for number, machine in enumerate(pool.machines, 1):
+        position = number if pool.in_order else "-"
+        machines.append(f"{position} {_escape(machine.name)}")
+    causes = [_escape(reason) for reason in reasons(pool.why)]
+    return _row(f"{pool.kind} {_escape(pool.name)}", "<br>".join(machines), "<br>".join(causes))
+
+
+def _removal_row(removal: PoolRemoval) -> str:
+    return _row(_escape(f"{removal.kind} {removal.name}"), about_removal(removal), _escape(removal.why))
+
+
+def _bullet(insight: Insight) -> Iterator[str]:
+    mark = "" if insight.level is Level.INFO else f"{MARKS[insight.level][0]} "
+    cause = f"{insight.what} [{insight.rule}]" if insight.rule else insight.what
+    text = ". ".join(sentence for sentence in (cause, insight.impact) if sentence)
+    yield f"- {mark}{_escape(text)}"
+    if insight.commands:
+        yield ""
+        for line in ("```sh", *insight.commands, "```"):
+            yield f"  {line}"
+
+
+def _table(heading: tuple[str, ...], rows: list[str]) -> list[str]:
+    return [_row(*heading), "|" + "---|" * len(heading), *rows]
+
+
+def _row(*cells: str) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def _removal(removal: PoolRemoval) -> str:
-    return f"| {_plain(f'{removal.kind} {removal.name}')} | {about_removal(removal)} | {_plain(removal.why)} |"
-
-
-def _insight(insight: Insight) -> Iterator[str]:
-    mark = "" if insight.level is Level.INFO else f"{MARKS[insight.level][0]} "
-    what = f"{insight.what} [{insight.rule}]" if insight.rule else insight.what
-    yield f"- {mark}{_plain('. '.join(filter(None, (what, insight.impact))))}"
-    if insight.commands:
-        yield from ("", "  ```sh", *(f"  {command}" for command in insight.commands), "  ```")
-
-
-def _plain(text: str) -> str:
+def _escape(text: str) -> str:
     """Return the text on one line with Markdown escaped, because names may contain any character."""
     return MARKUP.sub(r"\\\1", printable(text, 2_000))

@@ -9,8 +9,8 @@ from guards.kube.access import CLUSTER, SIDERO
 from workflows.manifests.kustomize import FILE_NAMES
 from workflows.plan.accounting.accounts import Accounting
 from workflows.plan.accounting.kinds import Role, role_of
-from workflows.plan.caused import what_it_says
-from workflows.plan.rolling import Sorted
+from workflows.plan.caused import fingerprint
+from workflows.plan.rolling import Candidate
 from workflows.verify.appliers.model import Applier
 from workflows.verify.findings import Finding, Level
 from workflows.verify.inputs import content_of, is_incomplete, named_by
@@ -21,10 +21,10 @@ from workflows.verify.rules.pruned import has_machines
 from workflows.verify.rules.references import secrets_of
 from workflows.verify.tree import BRINGS, Tree, folders_above
 
-_BESIDE = ("addons.", "operator.", "clusterctl.")
+_ADD_ON_GROUPS = ("addons.", "operator.", "clusterctl.")
 """The API groups of Cluster API that install software and define no machine."""
-_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_BESIDE)})[\w.]*{re.escape(CLUSTER.group)}")
-_OF_HOSTS = (SIDERO, "metal3.io", "tinkerbell.org")
+_MANIFEST = re.compile(rf"apiVersion\W+(?!{'|'.join(_ADD_ON_GROUPS)})[\w.]*{re.escape(CLUSTER.group)}")
+_HOST_GROUPS = (SIDERO, "metal3.io", "tinkerbell.org")
 """The API groups of the hosts on which machines run."""
 
 
@@ -40,32 +40,54 @@ class Relevant:
 
 def relevant(after: Tree, before: Tree, unlisted: Collection[str]) -> Relevant:
     """Find the relevant appliers. `unlisted` are changed manifests that a broken kustomization may be meant to list."""
-    names = {name for _, item in after.judged if _is_relevant(item) for name in secrets_of(item)}
-    secrets = {item.path for item in after.written if item.kind == "Secret" and item.name in names}
-    above = {folder for path in (*unlisted, *secrets - after.used) for folder in folders_above(path, after.folder)}
-    direct = {each.label for tree in (after, before) for each in tree.subjects if _has_any(tree, each)}
-    labels = direct | {each.label for each in after.subjects if any(build.folders & above for build in each.builds)}
-    labels |= {each.label for each in after.subjects if each.files & secrets}
-    labels |= {each.label for tree in (after, before) for each in tree.subjects if any(map(_is_host, each.objects))}
+    secret_files = _secret_files(after)
+    folders: set[str] = set()
+    for path in (*unlisted, *(secret_files - after.used)):
+        folders.update(folders_above(path, after.folder))
+
+    direct = set()
+    indirect = set()
+    for tree in (after, before):
+        for applier in tree.subjects:
+            if _may_apply_relevant_objects(tree, applier):
+                direct.add(applier.label)
+            elif any(_is_host(item) for item in applier.objects):
+                indirect.add(applier.label)
+    # These apply a Secret of a machine, or could if their kustomization listed every file below it.
+    for applier in after.subjects:
+        if applier.files & secret_files or any(build.folders & folders for build in applier.builds):
+            indirect.add(applier.label)
+
+    labels = direct | indirect
     return Relevant(direct, _with_suppliers(after, labels) | _with_suppliers(before, labels))
 
 
-def _has_any(tree: Tree, applier: Applier) -> bool:
+def _secret_files(tree: Tree) -> set[str]:
+    """Return the files of the Secrets that a relevant object names."""
+    names: set[str] = set()
+    for _, item in tree.judged:
+        if _is_relevant(item):
+            names.update(secrets_of(item))
+    return {item.path for item in tree.written if item.kind == "Secret" and item.name in names}
+
+
+def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
     unparsed = tree.sources.problems.keys() & applier.files
-    texts = content_of(tree, applier)[1].values() if is_incomplete(applier) else ()
-    return (
-        any(map(_is_relevant, applier.objects))
-        or any(_may_be_relevant(tree, path) for path in unparsed)
-        or any(_MANIFEST.search(text or "") for text in texts)
-    )
+    if is_incomplete(applier):
+        _, texts = content_of(tree, applier)
+        if any(_MANIFEST.search(text or "") for text in texts.values()):
+            return True
+    if any(_is_relevant(item) for item in applier.objects):
+        return True
+    return any(_may_be_relevant(tree, path) for path in unparsed)
 
 
 def _is_relevant(item: Object) -> bool:
-    return (item.group.endswith(CLUSTER.group) and not item.group.startswith(_BESIDE)) or OURS in item.name
+    return (item.group.endswith(CLUSTER.group) and not item.group.startswith(_ADD_ON_GROUPS)) or OURS in item.name
 
 
 def _is_host(item: Object) -> bool:
-    return item.group.endswith(_OF_HOSTS)
+    return item.group.endswith(_HOST_GROUPS)
 
 
 def _may_be_relevant(tree: Tree, path: str) -> bool:
@@ -75,21 +97,35 @@ def _may_be_relevant(tree: Tree, path: str) -> bool:
 
 
 def _with_suppliers(tree: Tree, labels: set[str]) -> set[str]:
-    """Add the appliers on which one of these depends, or that read the file of it or of an object that it names."""
-    found, ahead = set(labels), labels
-    while ahead:
-        owners = [each.by for each in tree.subjects if each.by and each.label in ahead]
-        files = {item.path for by in owners for item in (by, *named_by(tree, by))}
-        first = {(by.kind, each.text("name")) for by in owners for each in by.root.items("spec", "dependsOn")}
-        needed = (
-            each for each in tree.subjects if each.files & files or (each.by and (each.by.kind, each.by.name) in first)
-        )
-        ahead = {each.label for each in needed} - found
-        found |= ahead
-    return found
+    """Return the labels, and those of their direct and indirect suppliers."""
+    result = set(labels)
+    added = labels
+    while added:
+        added = set(_suppliers(tree, added)) - result
+        result |= added
+    return result
 
 
-def sorted_out(accounting: Accounting, after: Tree, before: Tree, rolling: Collection[Applier]) -> Iterator[Sorted]:
+def _suppliers(tree: Tree, labels: set[str]) -> Iterator[str]:
+    """Yield the appliers on which one of these depends, or that read its manifest or an object that it names."""
+    manifests = [applier.by for applier in tree.subjects if applier.by and applier.label in labels]
+    files = set()
+    dependencies = set()
+    for manifest in manifests:
+        files.add(manifest.path)
+        files.update(item.path for item in named_by(tree, manifest))
+        for dependency in manifest.root.items("spec", "dependsOn"):
+            dependencies.add((manifest.kind, dependency.text("name")))
+
+    for applier in tree.subjects:
+        is_dependency = applier.by and (applier.by.kind, applier.by.name) in dependencies
+        if is_dependency or applier.files & files:
+            yield applier.label
+
+
+def build_problems(
+    accounting: Accounting, after: Tree, before: Tree, rolling: Collection[Applier]
+) -> Iterator[Candidate]:
     """Yield each build and parse problem, with whether the range causes or needs it.
 
     `rolling` are the appliers of the pools that roll out.
@@ -108,26 +144,29 @@ def sorted_out(accounting: Accounting, after: Tree, before: Tree, rolling: Colle
     of_suppliers = set(_errors_of_suppliers(after, appliers)) if rolling or unlisted else set()
     for problem in problems:
         if problem in of_the_range:
-            yield problem, True
+            yield Candidate(problem, is_relevant=True)
         elif problem in of_suppliers:  # an old error there neither starts nor stops this rollout
-            yield replace(problem, level=Level.WARNING), True
+            yield Candidate(replace(problem, level=Level.WARNING), is_relevant=True)
         else:
-            yield problem, False
+            yield Candidate(problem, is_relevant=False)
 
 
 def _of_builds(
     after: Tree, before: Tree, appliers: list[Applier], changing: set[str], touched: set[str]
 ) -> Iterator[Finding]:
-    """`changing` are the labels of the appliers whose machines change, and `touched` of those whose files do."""
-    earlier = {what_it_says(problem) for problem in broken(before)}
+    """Yield the problems of these appliers that concern the range.
+
+    `changing` are the labels of the appliers whose machines change, and `touched` of those whose files do.
+    """
+    earlier = {fingerprint(problem) for problem in broken(before)}
     # What was not read before either is a constant, under any applier's name. The accounting reports its changes.
-    constant = {text for rule, _, text in earlier if rule == "unread"}
+    constant = {problem.text for problem in earlier if problem.rule == "unread"}
     for applier in appliers:
         for problem in _problems_of(after, applier):
             if problem.level is Level.ERROR:
-                if applier.label in changing or applier.label in touched or what_it_says(problem) not in earlier:
+                if applier.label in changing or applier.label in touched or fingerprint(problem) not in earlier:
                     yield problem
-            elif applier.label in changing and what_it_says(problem)[2] not in constant:
+            elif applier.label in changing and fingerprint(problem).text not in constant:
                 yield problem
 
 
@@ -150,9 +189,9 @@ def _of_changed_files(after: Tree, before: Tree, changed: Collection[str]) -> It
             continue
         # A kustomization or an applier may bring or patch any object.
         is_unknown = os.path.basename(path) in FILE_NAMES or BRINGS.search(after.sources.text(path) or "")
-        if is_unknown or _may_be_relevant(after, path) or _had_any(before, path):
+        if is_unknown or _may_be_relevant(after, path) or _has_relevant_objects(before, path):
             yield from problems
 
 
-def _had_any(tree: Tree, path: str) -> bool:
-    return any(_is_relevant(each) or _is_host(each) for each in tree.sources.objects(path))
+def _has_relevant_objects(tree: Tree, path: str) -> bool:
+    return any(_is_relevant(item) or _is_host(item) for item in tree.sources.objects(path))

@@ -1,9 +1,11 @@
-"""Detection of the machines that a commit deletes without replacing them, by scaling a pool down, dropping it from
-the applied manifests, or tearing its cluster down.
+"""Detect the machines that a commit deletes without replacing them.
+
+A commit can scale a pool down, drop it from the applied manifests, or tear its cluster down.
 """
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.core.wording import few
 from guards.kube.access import CLUSTER, CONTROL_PLANE, MACHINE_DEPLOYMENT
@@ -12,6 +14,7 @@ from workflows.live.insight import Insight, Level
 from workflows.plan.changes import Place, place_of
 from workflows.plan.commit import Removal
 from workflows.plan.machines import MACHINE, is_control_plane_machine
+from workflows.verify.appliers.model import Applier
 from workflows.verify.appliers.pruning import Fate, fate
 from workflows.verify.objects import AUTOSCALER, Object, grouped
 from workflows.verify.rules import pruned, teardown, topology
@@ -20,36 +23,50 @@ from workflows.verify.rules.losses import teardowns
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-Pools = dict[tuple[str, str], tuple[Scope, int | None]]
-"""A mapping from each pool's (kind, name) to its role (control plane or workers) and its replica count.
 
-The count is None if the manifest does not determine it.
-"""
+class _Pool(NamedTuple):
+    kind: str
+    name: str
+    scope: Scope
+    replicas: int | None
+    """None if the manifest does not determine the number."""
+
+    def removal(self, remaining: int | None, reason: str, *, whole: bool = False) -> Removal:
+        return Removal(self.kind, self.name, self.scope, self.replicas, remaining, reason, whole=whole)
+
+
+Pools = dict[tuple[str, str], _Pool]
+"""Pools by their kind and name."""
 
 
 def removed(after: Tree, before: Tree) -> dict[Place, list[Removal]]:
-    """Return the pools that are scaled down or dropped between two git trees, by cluster, with the
-    control plane first.
-    """
-    found: dict[Place, dict[tuple[str, str], Removal]] = {}
+    """Return the pools that are scaled down or dropped between two git trees, by cluster, control plane first."""
     clusters = _pools_by_cluster(before)
-    deleted = *_dropped(after, before, clusters), *_torn_down(after, before, clusters)
-    for place, removal in (*_scaled_down(after, before), *deleted):
-        found.setdefault(place, {})[removal.kind, removal.name] = removal  # a later entry removes more machines
-    return {place: sorted(each.values(), key=lambda one: (one.scope, one.name)) for place, each in found.items()}
+    deletions = [*_dropped_pools(after, before, clusters), *_torn_down_pools(after, before, clusters)]
+    by_place = grouped([*_scale_downs(after, before), *deletions])
+    for place, removals in by_place.items():
+        # Of several entries for a pool, the last removes the most machines.
+        by_pool = {(removal.kind, removal.name): removal for removal in removals}
+        by_place[place] = sorted(by_pool.values(), key=lambda removal: (removal.scope, removal.name))
+    return by_place
 
 
 def lost_pools(removals: Mapping[Place, list[Removal]]) -> Iterator[Insight]:
-    """Yield an error for the pools that are deleted as a whole. The rule `teardown` has one for those it finds."""
+    """Yield an error for the pools that are deleted as a whole."""
     for place in sorted(removals):
-        lost = (each for each in removals[place] if each.whole and each.machines != 0 and each.kind != MACHINE)
-        for several in grouped((each.why, each) for each in lost if not each.torn_down).values():
-            pools = few(f"{each.kind} {each.name}" for each in several)
+        by_reason: dict[str, list[Removal]] = {}
+        for removal in removals[place]:
+            if removal.torn_down:
+                continue  # the rule `teardown` reports it
+            if removal.whole and removal.machines != 0 and removal.kind != MACHINE:
+                by_reason.setdefault(removal.why, []).append(removal)
+        for lost in by_reason.values():
+            pools = few(f"{removal.kind} {removal.name}" for removal in lost)
             yield Insight(
                 level=Level.ERROR,
                 rule=teardown.RULE,
                 what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
-                impact=f"{how_to_keep(several[0])}.",
+                impact=f"{how_to_keep(lost[0])}.",
             )
 
 
@@ -61,95 +78,113 @@ def how_to_keep(removal: Removal) -> str:
     return "Keep the pool, or scale it to 0 in steps first"
 
 
-def _scaled_down(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
-    for (applier, item), (_, old) in both(after, before):
-        if not pruned.has_machines(item):
+def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[Place, Removal]]:
+    for (applier, new), (_, old) in both(after, before):
+        if not pruned.has_machines(new):
             continue
-        pools = _pools(item)
-        for key, (scope, had) in _pools(old).items():
-            if key not in pools:
-                removal = Removal(*key, scope, had, 0, f"removed from the topology of Cluster {item.name}", whole=True)
-            elif had is not None and (left := _at_most(item, pools[key][1])) is not None and left < had:
-                removal = Removal(*key, scope, had, left, f"replicas {had} → {left}")
-            else:
-                continue
-            yield place_of(after, (applier, item)), replace(removal, topology=item.is_a(CLUSTER))
+        new_pools = _pools(new)
+        for key, old_pool in _pools(old).items():
+            if removal := _scale_down(new, new_pools.get(key), old_pool):
+                yield place_of(after, (applier, new)), replace(removal, topology=new.is_a(CLUSTER))
 
 
-def _dropped(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
+def _scale_down(manifest: Object, new: _Pool | None, old: _Pool) -> Removal | None:
+    if new is None:
+        return old.removal(0, f"removed from the topology of Cluster {manifest.name}", whole=True)
+    remaining = new.replicas
+    if remaining is None:  # Cluster API then keeps the current number, up to the autoscaler's maximum
+        remaining = _number(_autoscaler_maximum(manifest))
+    if old.replicas is None or remaining is None or remaining >= old.replicas:
+        return None
+    return old.removal(remaining, f"replicas {old.replicas} → {remaining}")
+
+
+def _dropped_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
     """Yield each pool whose manifest the commits stop deploying, which may delete its machines.
 
     The pools of a Cluster that is no longer deployed come last. Deleting a Cluster deletes all its pools, even those
     that are exempt from pruning.
     """
-    for applier, item, by in sorted(pruned.dropped(after, before), key=lambda each: each[1].is_a(CLUSTER)):
-        place, kept = place_of(before, (applier, item)), not pruned.deletes(applier, item, by)
-        if kept:
-            why = f"{item} is no longer applied, and {by or 'its applier'} does not prune it"
-            if (
-                fate(item, applier.by, by) is not Fate.KEPT
-                and by
-                and by.kind == "Application"
-                and not item.is_a(CLUSTER)
-            ):
-                why += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
-            why += ": its machines stay until it is deleted"
-        elif by is None:
-            why = pruned.without_applier(applier, item)
+    for applier, item, pruner in sorted(pruned.dropped(after, before), key=lambda entry: entry[1].is_a(CLUSTER)):
+        place = place_of(before, (applier, item))
+        is_cluster = item.is_a(CLUSTER)
+        if pruned.deletes(applier, item, pruner):
+            reason = _why_deleted(applier, item, pruner)
+            pools = clusters[place] if is_cluster else _pools(item)
+            removals = [pool.removal(0, reason, whole=True) for pool in pools.values()]
         else:
-            why = f"{item} is no longer applied, and {by} prunes it: all its machines are deleted at once"
-        pools = clusters[place] if item.is_a(CLUSTER) and not kept else _pools(item)
-        for key, (scope, had) in pools.items():
-            yield place, Removal(*key, scope, had, None if kept else 0, why, not kept, with_cluster=item.is_a(CLUSTER))
+            reason = _why_kept(applier, item, pruner)
+            removals = [pool.removal(None, reason) for pool in _pools(item).values()]
+        for removal in removals:
+            yield place, replace(removal, with_cluster=is_cluster)
 
 
-def _torn_down(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
+def _why_deleted(applier: Applier, item: Object, pruner: Object | None) -> str:
+    if pruner is None:
+        return pruned.without_applier(applier, item)
+    return f"{item} is no longer applied, and {pruner} prunes it: all its machines are deleted at once"
+
+
+def _why_kept(applier: Applier, item: Object, pruner: Object | None) -> str:
+    reason = f"{item} is no longer applied, and {pruner or 'its applier'} does not prune it"
+    is_argo_cd = pruner is not None and pruner.kind == "Application"
+    if is_argo_cd and not item.is_a(CLUSTER) and fate(item, applier.by, pruner) is not Fate.KEPT:
+        reason += ", because Argo CD prunes nothing that has an owner, and its Cluster owns it"
+    return f"{reason}: its machines stay until it is deleted"
+
+
+def _torn_down_pools(after: Tree, before: Tree, clusters: dict[Place, Pools]) -> Iterator[tuple[Place, Removal]]:
     """Yield each pool that goes with its Namespace or one of its CRDs, or together with its protection."""
-    for each in (one for one in teardowns(after, before) if one.fate is Fate.DELETED):
-        why = f"{each.item} is no longer applied: all its machines are deleted at once if it is pruned"
-        for applier, item in (one for one in each.losses if pruned.has_machines(one[1])):
+    for cause in teardowns(after, before):
+        if cause.fate is not Fate.DELETED:
+            continue
+        reason = f"{cause.item} is no longer applied: all its machines are deleted at once if it is pruned"
+        for applier, item in cause.losses:
+            if not pruned.has_machines(item):
+                continue
             place = place_of(before, (applier, item))
-            for key, (scope, had) in (clusters[place] if item.is_a(CLUSTER) else _pools(item)).items():
-                yield place, Removal(*key, scope, had, 0, why, whole=True, torn_down=True)
+            pools = clusters[place] if item.is_a(CLUSTER) else _pools(item)
+            for pool in pools.values():
+                yield place, replace(pool.removal(0, reason, whole=True), torn_down=True)
 
 
 def _pools_by_cluster(tree: Tree) -> dict[Place, Pools]:
-    found: dict[Place, Pools] = {}
-    for each in (one for one in tree.judged if pruned.has_machines(one[1])):
-        found.setdefault(place_of(tree, each), {}).update(_pools(each[1]))
-    return found
+    clusters: dict[Place, Pools] = {}
+    for applier, item in tree.judged:
+        if pruned.has_machines(item):
+            place = place_of(tree, (applier, item))
+            clusters.setdefault(place, {}).update(_pools(item))
+    return clusters
 
 
 def _pools(item: Object) -> Pools:
     """Return the pools that an object defines: itself, or those in a Cluster's topology."""
-    if not item.is_a(CLUSTER):
-        scope = Scope.CONTROL_PLANE if item.group == CONTROL_PLANE or is_control_plane_machine(item) else Scope.WORKERS
-        absent = None if _autoscaler(item, "max") else 1
-        return {(item.kind, item.name): (scope, _number(item.root.at("spec", "replicas"), absent))}
-    found: Pools = {}
-    if spec := item.root.at(*topology.TOPOLOGY):
-        size = _number(spec.at("controlPlane", "replicas"))
-        found["ControlPlane", f"{item.name}-control-plane"] = Scope.CONTROL_PLANE, size
-        for kind, field in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
-            for pool in spec.items("workers", field):
-                found[kind, f"{item.name}-{pool.text('name')}"] = Scope.WORKERS, _number(pool.at("replicas"))
-    return found
+    if item.is_a(CLUSTER):
+        return {(pool.kind, pool.name): pool for pool in _topology_pools(item)}
+    is_control_plane = item.group == CONTROL_PLANE or is_control_plane_machine(item)
+    scope = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
+    default = None if _autoscaler_maximum(item) else 1
+    replicas = _number(item.root.at("spec", "replicas"), default)
+    return {(item.kind, item.name): _Pool(item.kind, item.name, scope, replicas)}
 
 
-def _at_most(item: Object, replicas: int | None) -> int | None:
-    """Return the most machines that a pool keeps: `replicas`, or the autoscaler's max-size annotation if `replicas` is
-    unset.
-
-    With `replicas` unset, Cluster API keeps the current number up to that maximum.
-    """
-    return _number(_autoscaler(item, "max")) if replicas is None else replicas
-
-
-def _autoscaler(item: Object, limit: str) -> Node | None:
-    return item.annotation(f"{AUTOSCALER}-{limit}-size")
+def _topology_pools(cluster: Object) -> Iterator[_Pool]:
+    spec = cluster.root.at(*topology.TOPOLOGY)
+    if not spec:
+        return
+    replicas = _number(spec.at("controlPlane", "replicas"))
+    yield _Pool("ControlPlane", f"{cluster.name}-control-plane", Scope.CONTROL_PLANE, replicas)
+    for kind, field in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
+        for entry in spec.items("workers", field):
+            yield _Pool(kind, f"{cluster.name}-{entry.text('name')}", Scope.WORKERS, _number(entry.at("replicas")))
 
 
-def _number(node: Node | None, absent: int | None = None) -> int | None:
+def _autoscaler_maximum(item: Object) -> Node | None:
+    return item.annotation(f"{AUTOSCALER}-max-size")
+
+
+def _number(node: Node | None, default: int | None = None) -> int | None:
     if node is None:
-        return absent
-    return int(node.text()) if node.text().isdecimal() and len(node.text()) < 10 else None
+        return default
+    text = node.text()
+    return int(text) if text.isdecimal() and len(text) < 10 else None

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from guards.core.gate.machines.versions import numbers
 from guards.kube.access import CLUSTER
@@ -27,39 +28,62 @@ RULES: tuple[Rule, ...] = (
 OF_A_STRATEGY = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
 """IDs of the rollout strategy rules, which are ignored for a pool that replaces no machines."""
 
-Sorted = tuple[Finding, bool]
-"""A finding, and whether it concerns the range."""
+
+class Candidate(NamedTuple):
+    """A finding of `verify`. A plan shows it if it is relevant to the range, and otherwise only counts it."""
+
+    finding: Finding
+    is_relevant: bool
 
 
-def of_rollouts(after: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Sorted]:
+def of_rollouts(after: Tree, rolled: Mapping[Place, Sequence[Change]]) -> Iterator[Candidate]:
     """Yield each finding about a cluster that rolls out, with whether the rollout needs it fixed."""
     for place, part in focused(after, rolled):
-        names = {change.pool.name for change in rolled[place]}
-        idle = _idle(part, names)
-        is_ordered = bool(values_at(after, place)) or any(
-            gated(after, *each) for each in part.judged if each[1].is_pool
-        )
-        for rule in (*RULES, *((health.health,) if any(map(_is_minor, rolled[place])) else ())):
-            for found in rule(part):
-                is_spared = found.rule in OF_A_STRATEGY and name_in(found) not in names
-                is_idle = found.object in idle and rule is not health.health
-                lacks_a_run = rule is waves.waves and not is_ordered  # waves are for a run
-                yield found, not (is_spared or is_idle or lacks_a_run)
+        rolling = {change.pool.name for change in rolled[place]}
+        idle = _idle_objects(part, rolling)
+        has_runs = _has_runs(after, place, part)
+        rules = list(RULES)
+        if any(_changes_minor_version(change) for change in rolled[place]):
+            rules.append(health.health)
+
+        for rule in rules:
+            for finding in rule(part):
+                is_unused_strategy = finding.rule in OF_A_STRATEGY and name_in(finding) not in rolling
+                is_idle = finding.object in idle and rule is not health.health
+                is_unused_wave = rule is waves.waves and not has_runs  # sync waves matter only to a run
+                yield Candidate(finding, is_relevant=not (is_unused_strategy or is_idle or is_unused_wave))
 
 
-def _idle(part: Tree, rolling: Collection[str]) -> set[str]:
+def _has_runs(tree: Tree, place: Place, part: Tree) -> bool:
+    """Return whether the tree applies the WorkflowTemplate or the gate for the cluster that `part` selects."""
+    if values_at(tree, place):
+        return True
+    return any(gated(tree, applier, item) for applier, item in part.judged if item.is_pool)
+
+
+def _idle_objects(part: Tree, rolling: Collection[str]) -> set[str]:
     """Return the pools that keep their machines, and the templates that only those use."""
-    objects: dict[bool, set[str]] = {True: set(), False: set()}
-    for applier, item in (each for each in part.judged if each[1].is_pool):
-        templates = (each for _, each in references.referred(part, applier, item) if not each.is_a(CLUSTER))
-        objects[item.name in rolling].update(map(str, (item, *templates)))
-    return objects[False] - objects[True]
+    needed: set[str] = set()
+    idle: set[str] = set()
+    for applier, item in part.judged:
+        if not item.is_pool:
+            continue
+        names = {str(item)}
+        for _, target in references.referred(part, applier, item):
+            if not target.is_a(CLUSTER):
+                names.add(str(target))
+        if item.name in rolling:
+            needed |= names
+        else:
+            idle |= names
+    return idle - needed
 
 
-def name_in(found: Finding) -> str:
-    return re.split("[ /]", found.object)[-1]
+def name_in(finding: Finding) -> str:
+    """Return the name of the finding's object, without its kind and namespace."""
+    return re.split("[ /]", finding.object)[-1]
 
 
-def _is_minor(change: Change) -> bool:
+def _changes_minor_version(change: Change) -> bool:
     """Return whether the change moves to another Kubernetes minor version."""
     return numbers(change.before)[:2] != numbers(change.pool.version)[:2]

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
-from itertools import groupby
 from textwrap import wrap
 
 from guards.core.verdict import Decision
@@ -11,7 +10,7 @@ from guards.parameters import Scope
 from guards.shared.text import printable
 from workflows.live.screen import Styled, insight_lines
 from workflows.live.screen import about as duration
-from workflows.plan.document import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
 from workflows.plan.repeats import reasons, shown
 
 ON_DELETE = "OnDelete"
@@ -20,84 +19,94 @@ OFFLINE = ("the cluster's health", "its hosts", "whether images exist")
 """What a plan of commits does not check. With a cluster, it does check the first."""
 
 
-def screen(found: Plan | Commits, width: int, *, files: bool = False) -> Iterator[Styled]:
+def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iterator[Styled]:
     """Yield the plan's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
-    for number, block in enumerate((*_blocks(found, width), *([_files(found, width)] if files else ()))):
-        if number:
+    blocks = list(_blocks(document, width))
+    if files:
+        blocks.append(_files(document, width))
+    for index, block in enumerate(blocks):
+        if index > 0:
             yield "", ""
         yield from block
 
 
-def _blocks(found: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
-    if not plans_of(found):
-        yield _wrapped(nothing(found), width)
-    for plan in plans_of(found):
+def _blocks(document: Plan | Commits, width: int) -> Iterator[Iterator[Styled]]:
+    if not plans_of(document):
+        yield _wrap(headline_without_plans(document), width)
+    for plan in plans_of(document):
         yield _head(plan, width)
-        yield from (_pool(pool, width) for pool in plan.pools)
-        yield from (_removal(removal, width) for removal in plan.removals)
-    now = found.looked_at if isinstance(found, Plan) else None
-    yield from (insight_lines(insight, now, width) for insight in shown(found))
+        for pool in plan.pools:
+            yield _pool(pool, width)
+        for removal in plan.removals:
+            yield _removal(removal, width)
+    now = document.looked_at if isinstance(document, Plan) else None
+    for insight in shown(document):
+        yield insight_lines(insight, now, width)
 
 
-def _files(found: Plan | Commits, width: int) -> Iterator[Styled]:
-    yield f"{plural(len(found.files), 'changed file')}", "bold"
-    for each in found.files:
-        yield from _wrapped(
-            f"  {each.status:<10}  {each.path}: {each.why}", width, "yellow" if each.status == "unread" else ""
-        )
+def _files(document: Plan | Commits, width: int) -> Iterator[Styled]:
+    yield plural(len(document.files), "changed file"), "bold"
+    for file in document.files:
+        style = "yellow" if file.status == "unread" else ""
+        yield from _wrap(f"  {file.status:<10}  {file.path}: {file.why}", width, style)
 
 
-def plans_of(found: Plan | Commits) -> tuple[Plan, ...]:
-    return found.clusters if isinstance(found, Commits) else (found,)
+def plans_of(document: Plan | Commits) -> tuple[Plan, ...]:
+    return document.clusters if isinstance(document, Commits) else (document,)
 
 
-def names(found: Plan | Commits) -> str:
+def names(document: Plan | Commits) -> str:
     """Return the machine names in replacement order, one per line, or the pool names if no cluster was queried."""
-    pools = [pool for plan in plans_of(found) for pool in plan.pools]
-    replaced = (each.name for pool in pools for each in (pool.machines or (pool,)))
-    shrunk = (each.name for plan in plans_of(found) for each in plan.removals if each.deleted != 0)
-    return "\n".join(dict.fromkeys((*replaced, *shrunk)))
+    replaced = []
+    shrunk = []
+    for plan in plans_of(document):
+        for pool in plan.pools:
+            replaced += [machine.name for machine in pool.machines] or [pool.name]
+        shrunk += [removal.name for removal in plan.removals if removal.deleted != 0]
+    return "\n".join(dict.fromkeys(replaced + shrunk))
 
 
-def nothing(found: Plan | Commits) -> str:
-    if found.hosts and found.exit:
-        return f"{found.commits}: not feasible: {_hosts(found)}"
-    if found.unread:
-        verdict = "not feasible, and " if found.exit else ""
-        return f"{found.commits}: {verdict}{CANNOT_TELL}; not read: {few(found.unread)}"
-    verdict = "not feasible, although " if found.exit else ""
-    return f"{found.commits}: {verdict}no machine is replaced{_assumption(found)}"
+def headline_without_plans(document: Plan | Commits) -> str:
+    """Return the summary of a range in which no cluster is known to have machines to replace or remove."""
+    if document.hosts and document.exit:
+        return f"{document.commits}: not feasible: {_hosts(document)}"
+    if document.unread:
+        verdict = "not feasible, and " if document.exit else ""
+        return f"{document.commits}: {verdict}{CANNOT_TELL}; not read: {few(document.unread)}"
+    verdict = "not feasible, although " if document.exit else ""
+    return f"{document.commits}: {verdict}no machine is replaced{_unrendered_charts(document)}"
 
 
-def _assumption(plan: Plan | Commits) -> str:
+def _unrendered_charts(plan: Plan | Commits) -> str:
     charts = plan.application_charts
     return f"; {plural(len(charts), 'application chart')} not rendered ({few(charts)})" if charts else ""
 
 
-def _hosts(found: Plan | Commits) -> str:
-    return f"{plural(len(found.hosts), 'host')} removed or powered off ({few(found.hosts)})"
+def _hosts(document: Plan | Commits) -> str:
+    return f"{plural(len(document.hosts), 'host')} removed or powered off ({few(document.hosts)})"
 
 
 def _head(plan: Plan, width: int) -> Iterator[Styled]:
     facts = title(plan), versions_of(plan), time_of(plan)
-    yield from _wrapped("   ".join(filter(None, facts)), width, "bold")
-    yield from _wrapped(headline(plan), width)
+    yield from _wrap("   ".join(filter(None, facts)), width, "bold")
+    yield from _wrap(headline(plan), width)
 
 
 def title(plan: Plan) -> str:
-    return "/".join(filter(None, (plan.namespace, plan.cluster))) + (f" (git {plan.commits})" if plan.commits else "")
+    cluster = "/".join(name for name in (plan.namespace, plan.cluster) if name)
+    return f"{cluster} (git {plan.commits})" if plan.commits else cluster
 
 
 def versions_of(plan: Plan) -> str:
-    return " → ".join(", ".join(each) for each in (plan.version_from, plan.version_to) if each)
+    sides = [", ".join(versions) for versions in (plan.version_from, plan.version_to) if versions]
+    return " → ".join(sides)
 
 
 def time_of(plan: Plan) -> str:
-    return (
-        f"about {duration(timedelta(seconds=plan.left.seconds))}, based on {plan.left.source.label}"
-        if plan.left
-        else ""
-    )
+    if not plan.left:
+        return ""
+    estimate = duration(timedelta(seconds=plan.left.seconds))
+    return f"about {estimate}, based on {plan.left.source.label}"
 
 
 def headline(plan: Plan) -> str:
@@ -107,12 +116,12 @@ def headline(plan: Plan) -> str:
     if plan.exit == 0 and not is_rolling and not plan.removals:
         if unread:  # the sentence of preflight would read as an all-clear
             return f"{CANNOT_TELL}{unread}"
-        return plan.sentence + _assumption(plan)
+        return plan.sentence + _unrendered_charts(plan)
     verdict = "feasible" if plan.exit == 0 else "not feasible"
     text = f"{verdict}: {', '.join(_effects(plan)) or CANNOT_TELL}"
     if plan.looked_at and plan.pools and not plan.left:
         text += "; no estimate: no complete rollout has been recorded yet"
-    return f"{text}{unread}{_assumption(plan)}{_not_checked(plan)}"
+    return f"{text}{unread}{_unrendered_charts(plan)}{_not_checked(plan)}"
 
 
 def _effects(plan: Plan) -> Iterator[str]:
@@ -120,7 +129,7 @@ def _effects(plan: Plan) -> Iterator[str]:
     waiting = []
     for pool in plan.pools:
         # Where the machines were not read, all of them count.
-        count = _count(pool) if plan.looked_at and not _is_unseen(pool) else pool.replicas
+        count = _count(pool) if plan.looked_at and not _is_exempt_deployment(pool) else pool.replicas
         if pool.strategy == ON_DELETE:
             waiting.append(count)
         else:
@@ -134,7 +143,7 @@ def _effects(plan: Plan) -> Iterator[str]:
         yield to_replace
     if waiting:
         yield f"{plural(sum(waiting), 'machine')} outdated until you delete them"
-    yield from _removed(plan.removals)
+    yield from _removal_effects(plan.removals)
     if plan.hosts:
         yield _hosts(plan)
 
@@ -148,7 +157,7 @@ def _not_checked(plan: Plan) -> str:
     return f"; not checked: {', '.join(subjects)}" if subjects else ""
 
 
-def _is_unseen(pool: PoolPlan) -> bool:
+def _is_exempt_deployment(pool: PoolPlan) -> bool:
     """Return whether the pool is a MachineDeployment that is exempt from the gate.
 
     `plan` does not read its machines.
@@ -161,14 +170,16 @@ def _count(pool: PoolPlan) -> int:
     return min(len(pool.machines), pool.replicas)
 
 
-def _removed(removals: tuple[PoolRemoval, ...]) -> Iterator[str]:
-    counts = [each.deleted for each in removals]
-    if any(count != 0 for count in counts):
-        known = sum(filter(None, counts))
-        at_least = f"{known} or more machines" if known else "machines"
-        number = at_least if None in counts else plural(known, "machine")
-        yield f"{number} to delete without replacement"
-    if kept := [each.name for each in removals if each.deleted == 0]:
+def _removal_effects(removals: tuple[PoolRemoval, ...]) -> Iterator[str]:
+    known = sum(removal.deleted or 0 for removal in removals)
+    if any(removal.deleted is None for removal in removals):
+        machines = f"{known} or more machines" if known else "machines"
+        yield f"{machines} to delete without replacement"
+    elif known:
+        yield f"{plural(known, 'machine')} to delete without replacement"
+
+    kept = [removal.name for removal in removals if removal.deleted == 0]
+    if kept:
         yield f"no longer applied: {few(kept)}"
 
 
@@ -179,7 +190,7 @@ def about_removal(removal: PoolRemoval) -> str:
 
 
 def _removal(removal: PoolRemoval, width: int) -> Iterator[Styled]:
-    yield from _wrapped(f"{removal.kind} {removal.name}: {about_removal(removal)}", width, "bold")
+    yield from _wrap(f"{removal.kind} {removal.name}: {about_removal(removal)}", width, "bold")
     yield from _differences([removal.why], width)
 
 
@@ -191,9 +202,11 @@ def about(pool: PoolPlan) -> str:
     if pool.exempt:
         return f"{count} of {pool.replicas}; exempt, so it rolls out without permits"
     at_once = min(pool.max_surge + pool.max_unavailable, pool.replicas)
-    parts = [f"{count} of {pool.replicas}, {'one by one' if at_once < 2 else f'up to {at_once} at a time'}"]
+    pace = "one by one" if at_once < 2 else f"up to {at_once} at a time"
+    parts = [f"{count} of {pool.replicas}, {pace}"]
     if pool.max_surge:
-        parts.append(f"new machines come first, which needs {plural(min(pool.max_surge, pool.replicas), 'spare host')}")
+        spares = min(pool.max_surge, pool.replicas)
+        parts.append(f"new machines come first, which needs {plural(spares, 'spare host')}")
     elif pool.scope is Scope.CONTROL_PLANE:
         parts.append(f"etcd keeps {pool.replicas - 1} votes and needs {pool.replicas // 2 + 1}")
     if not pool.in_order:
@@ -204,22 +217,24 @@ def about(pool: PoolPlan) -> str:
 
 
 def _pool(pool: PoolPlan, width: int) -> Iterator[Styled]:
-    yield from _wrapped(f"{pool.kind} {pool.name}: {about(pool)}", width, "bold")
+    yield from _wrap(f"{pool.kind} {pool.name}: {about(pool)}", width, "bold")
     if not pool.machines:
         yield from _differences(reasons(pool.why), width)
-    turns = enumerate(pool.machines, 1)
-    for why, machines in groupby(turns, key=lambda turn: turn[1].why):
-        yield from _differences(why, width)
-        for turn, machine in machines:
-            yield f"  {turn if pool.in_order else '-':>4}  {machine.name}", ""
+    last_reasons = None
+    for number, machine in enumerate(pool.machines, 1):
+        if machine.why != last_reasons:
+            yield from _differences(machine.why, width)
+            last_reasons = machine.why
+        position = number if pool.in_order else "-"
+        yield f"  {position:>4}  {machine.name}", ""
 
 
-def _differences(why: Iterable[str], width: int) -> Iterator[Styled]:
-    for text in why:
-        yield from _wrapped(f"  {text}", width, "yellow")
+def _differences(fields: Iterable[str], width: int) -> Iterator[Styled]:
+    for text in fields:
+        yield from _wrap(f"  {text}", width, "yellow")
 
 
-def _wrapped(text: str, width: int, style: str = "") -> Iterator[Styled]:
+def _wrap(text: str, width: int, style: str = "") -> Iterator[Styled]:
     indent = " " * (len(text) - len(text.lstrip()))
     for line in wrap(printable(text, 2_000), width, subsequent_indent=f"{indent}  ", break_on_hyphens=False):
         yield line, style

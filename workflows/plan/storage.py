@@ -6,11 +6,11 @@ from datetime import timedelta
 from guards.kube.errors import KubeError
 from guards.kube.fields import describe
 from guards.kube.ports import ManagementCluster
-from guards.shared.check_specs import Check, ObjectCheck
+from guards.shared.check_specs import ObjectCheck
 from guards.shared.durations import format_duration
 from guards.shared.storage import Disks, Entry, parse_storage
 from guards.shared.workload_access import Grant
-from guards.storage.profile import STEP_READS, profile_of
+from guards.storage.profile import STEP_READS, Profile, profile_of
 from workflows.live.feature_gates import DEPLOYMENT, IN_PLACE, UNDRAINED, enables
 from workflows.live.insight import Insight, Level
 from workflows.site.storage_expansion import checks_in
@@ -21,7 +21,8 @@ CORE = "cluster.x-k8s.io/provider=cluster-api"
 def storage_insights(parameter: str) -> Iterator[Insight]:
     """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
     for entry in parse_storage(parameter):
-        yield from (Insight(level=Level.INFO, what=f"{entry.name}: {text}") for text in _expansion(entry))
+        for text in _expansion(entry):
+            yield Insight(level=Level.INFO, what=f"{entry.name}: {text}")
 
 
 def in_place_insights(cluster: ManagementCluster, parameter: str) -> Iterator[Insight]:
@@ -29,50 +30,82 @@ def in_place_insights(cluster: ManagementCluster, parameter: str) -> Iterator[In
     if not parameter:
         return
     try:
-        core, why = cluster.list(DEPLOYMENT, "", CORE, dict), f"no Deployment has the label {CORE}"
+        controllers = cluster.list(DEPLOYMENT, "", CORE, dict)
     except KubeError as error:
-        core, why = [], str(error)
-    if enabled := next((each for each in core if enables(each, IN_PLACE)), None):
-        what = f"{IN_PLACE} is on in {describe(enabled)}, and this cluster has a storage entry"
-        yield Insight(level=Level.WARNING, what=what, impact=f"{UNDRAINED}.")
-    elif not core:
-        yield Insight(level=Level.INFO, what=f"Whether {IN_PLACE} is on is unknown: {why}", impact=f"{UNDRAINED}.")
+        yield _in_place_unknown(str(error))
+        return
+    if not controllers:
+        yield _in_place_unknown(f"no Deployment has the label {CORE}")
+    for controller in controllers:
+        if enables(controller, IN_PLACE):
+            text = f"{IN_PLACE} is on in {describe(controller)}, and this cluster has a storage entry"
+            yield Insight(level=Level.WARNING, what=text, impact=f"{UNDRAINED}.")
+            return
+
+
+def _in_place_unknown(reason: str) -> Insight:
+    return Insight(level=Level.INFO, what=f"Whether {IN_PLACE} is on is unknown: {reason}", impact=f"{UNDRAINED}.")
 
 
 def _expansion(entry: Entry) -> Iterator[str]:
-    profile, checks = profile_of(entry), checks_in(entry)
-    discards = entry.disks is Disks.WIPED and profile.changes_anything
-    grace = f"discarded after {_duration(entry.grace_seconds)}" if discards else "never discarded"
-    where = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
-    yield "; ".join(filter(None, (f"{where}, disks {entry.disks}, copies are {grace}", profile.tested)))
-    reads = (*map(_read_by, checks), *profile.reads, *(STEP_READS if profile.steps else ()))
-    parts = {
+    profile = profile_of(entry)
+    checks = checks_in(entry)
+    yield _summary(entry, profile)
+
+    reads = [_read_grant(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
+    reads += profile.reads
+    if profile.steps:
+        reads += STEP_READS
+    sections = {
         "checks": [f"{check.name} for {_duration(check.stable_seconds)}" for check in checks],
         "steps": [f"{phase}: {step.summary}" for phase, step in profile.steps.items()],
         "waivers": list(profile.waivers),
-        "permissions to read": _permissions(filter(None, reads)),
+        "permissions to read": _permissions(reads),
         "permissions to change": _permissions(profile.changes),
     }
-    yield from (f"{title}: {'; '.join(items)}" for title, items in parts.items() if items)
+    for title, lines in sections.items():
+        if lines:
+            yield f"{title}: {'; '.join(lines)}"
 
 
-def _read_by(check: Check) -> Grant | None:
-    if not isinstance(source := check.source, ObjectCheck):
-        return None
-    group, names = source.api_version.rpartition("/")[0], (source.name,) if source.name else ()
-    return Grant(group, (source.resource,), ("get" if names else "list",), source.namespace, names)
+def _summary(entry: Entry, profile: Profile) -> str:
+    namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
+    discards = entry.disks is Disks.WIPED and profile.changes_anything
+    fate = f"discarded after {_duration(entry.grace_seconds)}" if discards else "never discarded"
+    summary = f"{namespaces}, disks {entry.disks}, copies are {fate}"
+    if profile.tested:
+        summary += f"; {profile.tested}"
+    return summary
+
+
+def _read_grant(source: ObjectCheck) -> Grant:
+    group = source.api_version.rpartition("/")[0]
+    if source.name:
+        return Grant(group, (source.resource,), ("get",), source.namespace, (source.name,))
+    return Grant(group, (source.resource,), ("list",), source.namespace, ())
 
 
 def _permissions(grants: Iterable[Grant]) -> list[str]:
-    merged: dict[tuple[str, str, str], dict[str, None]] = {}
+    """Describe the grants. Those that differ only in their resources share a phrase."""
+    merged: dict[tuple[str, str], list[str]] = {}
     for grant in grants:
-        named = f" ({', '.join(grant.names)})" if grant.names else ""
-        where = f" in {grant.namespace}" if grant.namespace else ""
-        key = ", ".join(grant.verbs), where, " (amounts to admin)" if grant.amounts_to_admin else ""
-        merged.setdefault(key, {}).update(
-            {".".join(filter(None, (r, grant.group))) + named: None for r in grant.resources}
-        )
-    return [f"{verbs} {', '.join(resources)}{where}{admin}" for (verbs, where, admin), resources in merged.items()]
+        verbs = ", ".join(grant.verbs)
+        reach = f" in {grant.namespace}" if grant.namespace else ""
+        if grant.amounts_to_admin:
+            reach += " (amounts to admin)"
+        merged.setdefault((verbs, reach), []).extend(_resources(grant))
+
+    phrases = []
+    for (verbs, reach), resources in merged.items():
+        distinct = ", ".join(dict.fromkeys(resources))
+        phrases.append(f"{verbs} {distinct}{reach}")
+    return phrases
+
+
+def _resources(grant: Grant) -> list[str]:
+    group = f".{grant.group}" if grant.group else ""
+    names = f" ({', '.join(grant.names)})" if grant.names else ""
+    return [f"{resource}{group}{names}" for resource in grant.resources]
 
 
 def _duration(seconds: int) -> str:

@@ -26,31 +26,46 @@ def two_trees(folder: str, commits: str, helm: str | None = None, unrelated: tup
     """
     repository = Repository(folder)
     try:
-        tip, before = _commits(repository, commits)
-        after: Files = tip or Worktree(repository.top)
-        now, was = settings(after, folder), _earlier_settings(before, folder)
-        later = Sources(Without(after, folder, now.exclude, repository.holds))
-        is_same = partial(before.is_same_in, tip) if tip else before.is_same
-        earlier = Sources(Without(before, folder, now.exclude), later, is_same)
-        remotes = repository.remotes()
-        tree, earlier_tree = (load(each, folder, repository.top, remotes, helm) for each in (later, earlier))
-        if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
-            tree.is_open, tree.in_git = repository.holds_open, repository.holds
-
-        def is_unrelated(path: str) -> bool:
-            """A range cannot exempt its own changes, so both of its ends must list the path."""
-            return all(is_listed(path, folder, (*each.exclude, *each.unrelated, *unrelated)) for each in (now, was))
-
-        names, path_of = before.differing(tip), partial(_path, repository, folder)
-        aliases = {path_of(alias): path_of(name) for alias, name in _aliases(before.links(), names)}
-
-        def earlier_files() -> dict[str, str]:
-            return {path_of(name): name for name in before.names()}
-
-        changed = {path_of(name): name for name in sorted(names)}
-        yield Range(tree, earlier_tree, changed, aliases, is_unrelated, earlier_files)
+        yield _load_range(repository, folder, commits, helm, unrelated)
     finally:
         repository.close()
+
+
+def _load_range(
+    repository: Repository, folder: str, commits: str, helm: str | None, unrelated: tuple[str, ...]
+) -> Range:
+    tip, base = _commits(repository, commits)
+    new_files: Files = tip or Worktree(repository.top)
+    new_settings = settings(new_files, folder)
+    old_settings = _earlier_settings(base, folder)
+
+    # Both ends exclude the same paths, so that a new exclusion does not look like a deletion.
+    new_sources = Sources(Without(new_files, folder, new_settings.exclude, repository.holds))
+    is_same = partial(base.is_same_in, tip) if tip else base.is_same
+    old_sources = Sources(Without(base, folder, new_settings.exclude), new_sources, is_same)
+    remotes = repository.remotes()
+    after = load(new_sources, folder, repository.top, remotes, helm)
+    before = load(old_sources, folder, repository.top, remotes, helm)
+    if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
+        after.is_open = repository.holds_open
+        after.in_git = repository.holds
+
+    path_of = partial(_path, repository, folder)
+    names = base.differing(tip)
+    changed = {path_of(name): name for name in sorted(names)}
+    aliases = {path_of(alias): path_of(name) for alias, name in _aliases(base.links(), names)}
+
+    # A range cannot exempt its own changes, so both of its ends must list a path.
+    new_patterns = (*new_settings.exclude, *new_settings.unrelated, *unrelated)
+    old_patterns = (*old_settings.exclude, *old_settings.unrelated, *unrelated)
+
+    def is_unrelated(path: str) -> bool:
+        return is_listed(path, folder, new_patterns) and is_listed(path, folder, old_patterns)
+
+    def earlier_files() -> dict[str, str]:
+        return {path_of(name): name for name in base.names()}
+
+    return Range(after, before, changed, aliases, is_unrelated, earlier_files)
 
 
 def _commits(repository: Repository, commits: str) -> tuple[Commit | None, Commit]:
@@ -77,7 +92,9 @@ def _path(repository: Repository, folder: str, name: str) -> str:
 def _aliases(links: dict[str, str], names: set[str]) -> Iterator[tuple[str, str]]:
     """Yield each other name that a symlink gives to a changed file, with that file."""
     for link, target in links.items():
-        yield from ((link + name.removeprefix(target), name) for name in names if f"{name}/".startswith(f"{target}/"))
+        for name in names:
+            if name == target or name.startswith(f"{target}/"):
+                yield link + name.removeprefix(target), name
 
 
 def uncommitted(folder: str, commits: str, after: Tree) -> list[str]:
@@ -89,5 +106,5 @@ def uncommitted(folder: str, commits: str, after: Tree) -> list[str]:
     known = {repository.inside(path) for path in (*after.paths, *after.templates, *after.used)}
     on_disk = Sources(Worktree(repository.top))
     names = below(repository.inside(folder), sorted(repository.changed("HEAD") | repository.untracked()))
-    known |= {each for each in names if is_read(each) and on_disk.is_manifest(f"{repository.top}/{each}")}
-    return [each for each in names if each in known]
+    known |= {name for name in names if is_read(name) and on_disk.is_manifest(f"{repository.top}/{name}")}
+    return [name for name in names if name in known]

@@ -1,0 +1,113 @@
+"""Turn the findings, removals and upgrades of a git range into the errors and warnings of its plan."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.gate.machines.versions import heeds_control_plane
+from guards.core.rollout.rules.strategy import strategy_of
+from guards.kube.access import MACHINE_DEPLOYMENT
+from guards.parameters import Scope
+from guards.shared.canary import pool_key
+from workflows.holding.gaps import Gap
+from workflows.live.insight import Insight, Level
+from workflows.plan import protection
+from workflows.plan.changes import Place, place_of
+from workflows.plan.commit import Change, Removal
+from workflows.plan.machines import MACHINE, lost_members
+from workflows.plan.removals import lost_pools
+from workflows.plan.rolling import OF_A_STRATEGY, name_in
+from workflows.plan.versions import delayed_workers
+from workflows.verify import shell
+from workflows.verify.findings import Finding
+from workflows.verify.findings import Level as Severity
+from workflows.verify.rules.pruned import has_machines
+from workflows.verify.tree import Tree
+
+Rolled = dict[Place, list[Change]]
+PoolNames = dict[Place, tuple[str, ...]]
+
+
+def distinct_findings(relevant: list[Finding], changed: Rolled, gated: PoolNames, exempt: PoolNames) -> list[Finding]:
+    """Return each finding once, at the level that it has behind the gates."""
+    postponed: set[str] = set()
+    for place in gated:
+        postponed.update(_postponed_pools(changed.get(place, []), exempt[place]))
+    all_gated = changed.keys() <= gated.keys()
+    distinct: dict[tuple[str, str, str], Finding] = {}
+    for finding in relevant:
+        subject = "" if finding.rule == "parallel-deployments" else finding.object  # that one names all its pools
+        distinct.setdefault((finding.rule, subject, finding.text), _adjust_level(finding, postponed, gated=all_gated))
+    return list(distinct.values())
+
+
+def _postponed_pools(changes: list[Change], exempt: tuple[str, ...]) -> list[str]:
+    """Return the changed MachineDeployments with an unsupported strategy, if another changed pool can roll out.
+
+    In enforce mode, a run rolls out the other pools first, and only then rejects these.
+    """
+    pools = [change.pool for change in changes if pool_key(change.pool.scope, change.pool.name) not in exempt]
+    unsupported = [pool.name for pool in pools if pool.scope is Scope.WORKERS and any(strategy_of(pool))]
+    return unsupported if len(unsupported) < len(pools) else []
+
+
+def _adjust_level(finding: Finding, postponed: set[str], *, gated: bool) -> Finding:
+    if gated and finding.rule == "waves":  # behind the gate, the wrong order costs a `submit` and no machine
+        return replace(finding, level=Severity.WARNING)
+    is_error = finding.level is Severity.ERROR and finding.rule in OF_A_STRATEGY
+    if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and name_in(finding) in postponed:
+        text = f"{finding.text}; a run rolls out the other pools, then fails"
+        return replace(finding, level=Severity.WARNING, text=text)
+    return finding
+
+
+def as_insight(finding: Finding) -> Insight:
+    place = f"{finding.place.path}:{finding.place.line}"
+    text = finding.text if finding.object == finding.place.path else finding.sentence
+    message = shell.as_unicode(f"{place}  {text}")
+    return Insight(level=Level(finding.level), rule=finding.rule, what=message, commands=(finding.next,))
+
+
+def removal_insights(
+    after: Tree, before: Tree, removals: dict[Place, list[Removal]], gaps: dict[Place, list[Gap]], exempt: PoolNames
+) -> Iterator[Insight]:
+    """Yield what is wrong with deleting these machines, and what `protect` would reject or hold."""
+    yield from lost_members(after, removals)
+    admitted = dict(removals)
+    for place, notices in protection.of_trees(after, before, removals).items():
+        rejections = protection.without_holds(notices)
+        is_gate_broken = any(gap.is_fault for gap in gaps[place])
+        yield from rejections if is_gate_broken else notices
+        if rejections:  # the machines stay
+            del admitted[place]
+    yield from lost_pools(admitted)
+    not_exempt = {place: removals[place] for place in removals if Scope.CONTROL_PLANE not in exempt[place]}
+    yield from _control_plane_sizes(after, not_exempt)
+
+
+def _control_plane_sizes(after: Tree, removals: dict[Place, list[Removal]]) -> Iterator[Insight]:
+    """Yield an error for each control plane that shrinks below three machines, unless its Cluster is deleted too."""
+    remaining_clusters = {place_of(after, (applier, item)) for applier, item in after.judged if has_machines(item)}
+    for place in sorted(removals.keys() & remaining_clusters):
+        for removal in removals[place]:
+            if removal.scope is not Scope.CONTROL_PLANE:
+                continue
+            if removal.kind == MACHINE or removal.whole:
+                continue  # `lost_members` and `lost_pools` report these
+            if removal.remaining is not None and removal.remaining < 3:
+                pool = f"{removal.kind} {removal.name}"
+                yield Insight(
+                    level=Level.ERROR,
+                    rule="control-plane-size",
+                    what=f"{pool}: {removal.remaining} of its machines would remain, must be 3 or more",
+                    impact="With fewer, etcd tolerates no failure and no rollout is possible without a spare machine.",
+                )
+
+
+def upgrade_insights(changes: list[Change], *, gated: bool) -> Iterator[Insight]:
+    """Warn about the workers that the range changes together with the version of their control plane."""
+    upgraded_scopes = {change.pool.scope for change in changes if change.before != change.pool.version}
+    if Scope.CONTROL_PLANE not in upgraded_scopes:
+        return
+    # The topology controller upgrades its pools only after the control plane.
+    pools = [change.pool for change in changes if not change.pool.from_topology]
+    yield from delayed_workers(filter(heeds_control_plane, pools), gated=gated)
