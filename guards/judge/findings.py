@@ -59,18 +59,20 @@ class Rule:
         return self.find.__name__
 
 
-def offline(rule: Rule, found: Finding, waivers: Collection[str]) -> tuple[Level, str]:
+def offline(rule: Rule, finding: Finding, waivers: Collection[str]) -> tuple[Level, str]:
     """Return a finding's level and text for the commands that read files. Only ERROR refuses."""
-    if found.level is not Level.ERROR:
-        return Level.WARNING if found.level is Level.UNKNOWN else found.level, found.text
-    if is_waived(waivers, rule.precondition, found.waiver):
-        return Level.WARNING, f"waived: {found.text}"
-    return Level.ERROR, f"{found.text}; {how_to_waive(rule.precondition, found.waiver)}"
+    if finding.level is Level.UNKNOWN:
+        return Level.WARNING, finding.text
+    if finding.level is not Level.ERROR:
+        return finding.level, finding.text
+    if is_waived(waivers, rule.precondition, finding.waiver):
+        return Level.WARNING, f"waived: {finding.text}"
+    return Level.ERROR, f"{finding.text}; {how_to_waive(rule.precondition, finding.waiver)}"
 
 
 def not_checked(findings: Iterable[Finding]) -> list[str]:
     """Return one line for each thing that was not checked, with the objects that it concerns."""
-    names: dict[str, dict[str, None]] = {}
-    for each in findings:
-        names.setdefault(each.text, {})[each.of.name] = None
-    return [f"not checked: {text} [{few(list(of))}]" for text, of in names.items()]
+    names_by_text: dict[str, list[str]] = {}
+    for finding in findings:
+        names_by_text.setdefault(finding.text, []).append(finding.of.name)
+    return [f"not checked: {text} [{few(dict.fromkeys(names))}]" for text, names in names_by_text.items()]

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 
 from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
-from guards.judge.versions import numbers_of
+from guards.judge.versions import numbers_of, versions_agree
 from guards.shared.located import Node
 
 _INSTALLED = re.compile(
@@ -29,12 +29,13 @@ _PROVIDER_IMAGE = re.compile(r"(?:.*/)?kubeadm-control-plane-controller(?:-\w+)?
 
 def commands_of_another_version(successor: Successor) -> Iterator[Finding]:
     """A script that installs Kubernetes at boot names this version. It is a guess."""
-    config, wanted = successor.kubeadm, numbers_of(successor.version.text())
+    config = successor.kubeadm
+    wanted = numbers_of(successor.version.text())
     if config is None or not wanted:
         return
     for field, script in _scripts(config):
         for named in _INSTALLED.findall(_COMMENT.sub("", script.text())):
-            if any(one != other for one, other in zip(numbers_of(named), wanted, strict=False)):
+            if not versions_agree(numbers_of(named), wanted):
                 text = (
                     f"{field} names Kubernetes v{named}, but {successor.pool} has version "
                     f"{successor.version.text()}; if it installs Kubernetes, change the version there too"
@@ -53,7 +54,8 @@ def _scripts(config: Part) -> Iterator[tuple[str, Node]]:
 
 def provider_too_old(successor: Successor) -> Iterator[Finding]:
     """The provider creates the ClusterRoleBinding that the new version needs. It may have been created by hand."""
-    before, version = successor.before, successor.version.text()
+    before = successor.before
+    version = successor.version.text()
     provider = numbers_of(successor.kubeadm_provider)
     if not (before and successor.is_control_plane and successor.bootstrap_kind == "KubeadmConfig"):
         return
@@ -67,20 +69,27 @@ def provider_too_old(successor: Successor) -> Iterator[Finding]:
         yield Finding(Level.WARNING, successor.pool, successor.version, text)
 
 
-def needs_binding(was: str, wanted: str) -> bool:
+def needs_binding(old_version: str, new_version: str) -> bool:
     """Return whether this upgrade is the first that needs the ClusterRoleBinding."""
-    return [_has_reached(numbers_of(each), _NEEDS_BINDING) for each in (was, wanted)] == [False, True]
+    needed_before = _has_reached(numbers_of(old_version), _NEEDS_BINDING)
+    needed_after = _has_reached(numbers_of(new_version), _NEEDS_BINDING)
+    return needed_before is False and needed_after is True
 
 
 def provider_release(images: Iterable[str], pinned: Iterable[str] = ()) -> str:
     """Return the provider's release by the images of some Deployments; empty unless there is exactly one."""
-    found = {*pinned, *(match[1] for each in images if (match := _PROVIDER_IMAGE.fullmatch(each)))} - {""}
-    return found.pop() if len(found) == 1 else ""
+    releases = {release for release in pinned if release}
+    for image in images:
+        if match := _PROVIDER_IMAGE.fullmatch(image):
+            releases.add(match[1])
+    return releases.pop() if len(releases) == 1 else ""
 
 
 def _has_reached(version: tuple[int, ...], first_patches: dict[tuple[int, int], int]) -> bool | None:
-    """Return None if the version is incomplete."""
+    """Return whether the version has a change that these patches introduced, or None if the version is incomplete."""
     if len(version) < 3:
         return None
     series = version[0], version[1]
-    return version[2] >= first_patches[series] if series in first_patches else series > max(first_patches)
+    if series in first_patches:
+        return version[2] >= first_patches[series]
+    return series > max(first_patches)

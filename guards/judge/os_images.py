@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 from guards.core.preconditions.images import Image, at_url, host_of
@@ -18,6 +19,7 @@ _NAMES_AN_IMAGE = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
 _VERSION = re.compile(
     r"(?<![\d.])(?:v1[-_](\d\d?)(?:[-_](\d\d?))?|1[-_](\d\d)[-_](\d\d?)|1\.(\d\d?)(?:\.(\d\d?))?)(?!\d)"
 )
+"""A version as in `v1-34`, `1_34_2` or `1.34.2`. The groups that match are the minor version and any patch."""
 _TINKERBELL = re.compile(r"""^\s*IMG_URL:\s*["']?([^\s"'{}]+)["']?\s*$""", re.MULTILINE)
 _TINKERBELL_FORMAT = "{{.BaseRegistry}}/{{.OSDistro}}-{{.OSVersion}}:{{.KubernetesVersion}}.gz"
 
@@ -38,6 +40,15 @@ class Needed:
     """Whether the step pods have to reach it. Any other image holds a run only if it is reported missing."""
 
 
+class ImageName(NamedTuple):
+    """A field of a template that names an image."""
+
+    field: str
+    node: Node
+    versions: list[tuple[int, ...]]
+    """The versions 1.Y or 1.Y.Z in that name."""
+
+
 def is_reference(of: Part, text: str) -> bool:
     """Return whether a container image in a file will be applied as it is written."""
     return of.keeps_a_variable(text) or not _NOT_A_REFERENCE_YET.search(text)
@@ -46,26 +57,42 @@ def is_reference(of: Part, text: str) -> bool:
 def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
     """Yield the images that the template gives an address for: any URL in a field such as `image.url`."""
     if template.kind == "TinkerbellMachineTemplate":
-        yield from _tinkerbell(template, version)
+        yield from _tinkerbell_images(template, version)
         return
-    is_metal3 = template.kind == "Metal3MachineTemplate"
-    for field, node in _texts(template.spec):
+    for field, node in _string_fields(template.spec):
+        # In a file, something may yet replace a variable.
         is_final = live or not template.is_substituted or "${" not in node.value
-        if "image" in field.lower() and _ADDRESS.search(field) and "://" in node.value and is_final:
-            if not field.endswith("checksum"):
-                yield Needed("OS image", template, node, at_url(node.value), must_answer=is_metal3)
-            elif "live-iso" not in (template.spec.text("image", key) for key in ("diskFormat", "format")):
-                url = template.spec.text("image", "url")
-                lists = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
-                checksums = replace(at_url(node.value), lists=lists)
-                yield Needed("checksum file", template, node, checksums, must_answer=is_metal3)
+        if _is_image_url(field, node.value) and is_final:
+            yield from _download(template, field, node)
         elif node.value and _OF_A_DISK.search(field) and (live or is_reference(template, node.value)):
-            address = node.value.replace("docker://", "oci://", 1)
-            image = at_url(address if "://" in address else f"oci://{address}")
+            image = _at_address(node.value.replace("docker://", "oci://", 1))
             yield Needed("OS image", template, node, image, certain=not field.endswith("customImage"))
 
 
-def _tinkerbell(template: Part, version: str) -> Iterator[Needed]:
+def _is_image_url(field: str, value: str) -> bool:
+    return "image" in field.lower() and bool(_ADDRESS.search(field)) and "://" in value
+
+
+def _download(template: Part, field: str, node: Node) -> Iterator[Needed]:
+    """Yield the OS image or the checksum file at a URL."""
+    is_metal3 = template.kind == "Metal3MachineTemplate"
+    if not field.endswith("checksum"):
+        yield Needed("OS image", template, node, at_url(node.value), must_answer=is_metal3)
+        return
+    if "live-iso" in (template.spec.text("image", "diskFormat"), template.spec.text("image", "format")):
+        return  # the checksum of a live ISO is not used
+    url = template.spec.text("image", "url")
+    file_name = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
+    checksums = replace(at_url(node.value), lists=file_name)
+    yield Needed("checksum file", template, node, checksums, must_answer=is_metal3)
+
+
+def _at_address(address: str) -> Image:
+    """Return the image at a URL, or in a registry if the address has no scheme."""
+    return at_url(address if "://" in address else f"oci://{address}")
+
+
+def _tinkerbell_images(template: Part, version: str) -> Iterator[Needed]:
     """Yield the image of a Tinkerbell template, unless a part of its address comes from the cluster or the hardware.
 
     Source: controller/machine/template.go of the provider.
@@ -74,40 +101,51 @@ def _tinkerbell(template: Part, version: str) -> Iterator[Needed]:
     if node := spec.at("templateOverride") or spec.at("templateInline"):
         addresses = _TINKERBELL.findall(node.text())
     elif node := spec.at("imageLookupFormat") or spec.at("imageLookupBaseRegistry"):
-        values = {
-            "BaseRegistry": spec.text("imageLookupBaseRegistry"),
-            "OSDistro": spec.text("imageLookupOSDistro").lower(),
-            "OSVersion": spec.text("imageLookupOSVersion").replace(".", ""),
-            "KubernetesVersion": version,
-        }
-        form = spec.text("imageLookupFormat") or _TINKERBELL_FORMAT
-        addresses = [re.sub(r"\{\{ *\.(\w+) *\}\}", lambda found: values.get(found[1]) or found[0], form)]
+        addresses = [_tinkerbell_address(spec, version)]
     else:
         return
     certain = node is not spec.at("imageLookupBaseRegistry")  # the TinkerbellCluster may set another format
-    for each in (each for each in addresses if "{" not in each):
-        yield Needed("OS image", template, node, at_url(each if "://" in each else f"oci://{each}"), certain=certain)
+    for address in addresses:
+        if "{" not in address:
+            yield Needed("OS image", template, node, _at_address(address), certain=certain)
 
 
-def versions_in_names(template: Part) -> Iterator[tuple[str, Node, list[tuple[int, ...]]]]:
-    """Yield each field that names an image, with the versions 1.Y or 1.Y.Z in that name."""
-    for field, node in _texts(template.spec):
+def _tinkerbell_address(spec: Node, version: str) -> str:
+    """Fill in the lookup format. A variable without a value stays as it is."""
+    values = {
+        "BaseRegistry": spec.text("imageLookupBaseRegistry"),
+        "OSDistro": spec.text("imageLookupOSDistro").lower(),
+        "OSVersion": spec.text("imageLookupOSVersion").replace(".", ""),
+        "KubernetesVersion": version,
+    }
+    lookup_format = spec.text("imageLookupFormat") or _TINKERBELL_FORMAT
+    return re.sub(r"\{\{ *\.(\w+) *\}\}", lambda match: values.get(match[1]) or match[0], lookup_format)
+
+
+def versions_in_names(template: Part) -> Iterator[ImageName]:
+    """Yield each field that names an image, with the versions in that name."""
+    for field, node in _string_fields(template.spec):
         if _NAMES_AN_IMAGE.search(field) and "checksum" not in field.lower() and "\n" not in node.value:
-            yield field, node, _versions_in(node.value)
-    for each in _tinkerbell(template, "") if template.kind == "TinkerbellMachineTemplate" else ():
-        if "\n" in each.at.text():
-            yield "IMG_URL", each.at, _versions_in(each.image.label)
+            yield ImageName(field, node, _versions_in(node.value))
+    if template.kind == "TinkerbellMachineTemplate":
+        for need in _tinkerbell_images(template, ""):
+            if "\n" in need.at.text():  # an inline template, which the loop above has skipped
+                yield ImageName("IMG_URL", need.at, _versions_in(need.image.label))
 
 
 def _versions_in(text: str) -> list[tuple[int, ...]]:
     name = unquote(urlsplit(text).path) if host_of(text) else text
-    return [(1, *(int(each) for each in found.groups() if each)) for found in _VERSION.finditer(name[:1000])]
+    versions = []
+    for match in _VERSION.finditer(name[:1000]):
+        numbers = [int(group) for group in match.groups() if group]
+        versions.append((1, *numbers))
+    return versions
 
 
-def _texts(node: Node, field: str = "") -> Iterator[tuple[str, Node]]:
+def _string_fields(node: Node, field: str = "") -> Iterator[tuple[str, Node]]:
     if isinstance(node.value, str):
         yield field, node
-    for key, below in node.entries().items():
-        yield from _texts(below, f"{field}.{key}".lstrip("."))
-    for below in node.items():
-        yield from _texts(below, field)
+    for key, child in node.entries().items():
+        yield from _string_fields(child, f"{field}.{key}".lstrip("."))
+    for child in node.items():
+        yield from _string_fields(child, field)

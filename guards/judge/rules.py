@@ -37,4 +37,6 @@ RULES: tuple[Rule, ...] = (
 
 def judge(successor: Successor, rules: Iterable[Rule] = RULES) -> Iterator[tuple[Rule, Finding]]:
     """Yield what the rules find about a pool's next machine, waived or not."""
-    return ((rule, found) for rule in rules for found in rule.find(successor))
+    for rule in rules:
+        for finding in rule.find(successor):
+            yield rule, finding

@@ -5,7 +5,7 @@ from dataclasses import replace
 from functools import wraps
 
 from guards.judge.findings import Finding
-from guards.judge.successor import SERVER_KEYS, Successor
+from guards.judge.successor import SERVER_KEYS, Part, Successor
 
 Find = Callable[[Successor], Iterable[Finding]]
 
@@ -15,22 +15,28 @@ def on_each_server(find: Find) -> Find:
 
     @wraps(find)
     def rule(successor: Successor) -> Iterator[Finding]:
-        common = {each.identity: each for each in find(successor)}
-        special = successor.once(_special)
-        certain = sum(each.certain for each in successor.servers or ())
-        is_overridden = 0 < certain == sum(bool(each.server and each.server.certain) for each in special)
-        found = {} if is_overridden else dict(common)
-        for machine in special:
-            for each in find(machine):
-                is_plain = each.identity in common or each.of is machine.server
-                found.setdefault(
-                    each.identity, each if is_plain else replace(each, text=f"on {machine.server}, {each.text}")
-                )
-        return iter(found.values())
+        common = {finding.identity: finding for finding in find(successor)}
+        findings = dict(common) if _may_get_a_plain_server(successor) else {}
+        for machine in successor.once(_on_customized_servers):
+            for finding in find(machine):
+                identity = finding.identity  # without the prefix, so that only the first Server is named
+                if identity not in common and finding.of is not machine.server:
+                    finding = replace(finding, text=f"on {machine.server}, {finding.text}")
+                findings.setdefault(identity, finding)
+        return iter(findings.values())
 
     return rule
 
 
-def _special(successor: Successor) -> list[Successor]:
-    servers = successor.servers or ()
-    return [replace(successor, server=each) for each in servers if any(map(each.spec.at, SERVER_KEYS))]
+def _may_get_a_plain_server(successor: Successor) -> bool:
+    """Return False if the pool's Servers are known, and each has settings that may override those of the pool."""
+    known = [server for server in successor.servers or () if server.certain]
+    return not known or not all(_is_customized(server) for server in known)
+
+
+def _on_customized_servers(successor: Successor) -> list[Successor]:
+    return [replace(successor, server=server) for server in successor.servers or () if _is_customized(server)]
+
+
+def _is_customized(server: Part) -> bool:
+    return any(server.spec.at(key) for key in SERVER_KEYS)

@@ -169,12 +169,15 @@ class Successor:
     @property
     def environment_name(self) -> str:
         """The Sidero Environment that the machine boots first. Empty if that is unknown."""
-        names = (each.spec.text("environmentRef", "name") for each in (self.server, self.server_class) if each)
-        return next(filter(None, names), "default" if self.server_class or self.servers else "")
+        for part in (self.server, self.server_class):
+            name = part.spec.text("environmentRef", "name") if part else ""
+            if name:
+                return name
+        return "default" if self.server_class or self.servers else ""
 
     def once(self, derive: Callable[["Successor"], T]) -> T:
         """Return `derive(self)`, computed once for all rules."""
         if derive not in self._results:
             self._results[derive] = derive(self)
-        found: T = self._results[derive]
-        return found
+        result: T = self._results[derive]
+        return result

@@ -2,29 +2,44 @@
 
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from guards.core.preconditions.images import Image, Mirror, in_registry
 from guards.judge.os_images import Needed, is_reference
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN
-from guards.judge.talos.rendering import rendered
+from guards.judge.talos.rendering import Rendering, is_generated, rendered
+from guards.shared.located import Node
 
 _Documents = dict[tuple[str, str], Any]
 """Talos config documents by (kind, name). Both are empty for the main machine config."""
-_INSTALLER, _ETCD = "installer", "etcd"
-_FIELDS = {
-    _INSTALLER: (("machine", "install"), ("UnattendedInstallConfig", "installer"), ""),
-    "kubelet": (("machine", "kubelet"), ("KubeletConfig",), "ghcr.io/siderolabs"),
-    "kube-apiserver": (("cluster", "apiServer"), ("KubeAPIServerConfig",), "registry.k8s.io"),
-    "kube-controller-manager": (("cluster", "controllerManager"), ("KubeControllerManagerConfig",), "registry.k8s.io"),
-    "kube-scheduler": (("cluster", "scheduler"), ("KubeSchedulerConfig",), "registry.k8s.io"),
-    "kube-proxy": (("cluster", "proxy"), ("KubeProxyConfig",), "registry.k8s.io"),
-    _ETCD: (("cluster", "etcd"), ("",), ""),
-}
-"""For each component: the parent of its `image` in the main document, the same in the document that replaces it from
-Talos 1.14 on, and the registry of its default image if that is named after the Kubernetes version.
-"""
+_INSTALLER = "installer"
+_ETCD = "etcd"
+_UPSTREAM = "registry.k8s.io"
+_FULL_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
+
+
+class _Component(NamedTuple):
+    name: str
+    section: tuple[str, str]
+    """The parent of its `image` in the main document."""
+    kind: str = ""
+    """The document that replaces that section from Talos 1.14 on, if there is one."""
+    registry: str = ""
+    """The registry of its default image, if that is named after the Kubernetes version."""
+    path_in_kind: tuple[str, ...] = ()
+    """The parent of its `image` in the document `kind`."""
+
+
+_COMPONENTS = (
+    _Component(_INSTALLER, ("machine", "install"), "UnattendedInstallConfig", path_in_kind=("installer",)),
+    _Component("kubelet", ("machine", "kubelet"), "KubeletConfig", "ghcr.io/siderolabs"),
+    _Component("kube-apiserver", ("cluster", "apiServer"), "KubeAPIServerConfig", _UPSTREAM),
+    _Component("kube-controller-manager", ("cluster", "controllerManager"), "KubeControllerManagerConfig", _UPSTREAM),
+    _Component("kube-scheduler", ("cluster", "scheduler"), "KubeSchedulerConfig", _UPSTREAM),
+    _Component("kube-proxy", ("cluster", "proxy"), "KubeProxyConfig", _UPSTREAM),
+    _Component(_ETCD, ("cluster", "etcd")),
+)
 
 
 def needed(successor: Successor) -> dict[str, Needed]:
@@ -33,8 +48,9 @@ def needed(successor: Successor) -> dict[str, Needed]:
     Raises ValueError if they cannot be determined.
     """
     try:
-        return successor.once(_needed)
+        return successor.once(_find_images)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        # A patch can have any shape, and the original message could quote a secret.
         raise ValueError("the images cannot be determined from the Talos patches") from None
 
 
@@ -44,15 +60,17 @@ def installer_of(successor: Successor) -> Needed | None:
 
 def kubernetes_images(successor: Successor) -> list[Needed]:
     """Return the images whose tag is a Kubernetes version."""
-    return [each for name, each in images_by_component(successor).items() if name not in (_INSTALLER, _ETCD)]
+    return [image for name, image in images_by_component(successor).items() if name not in (_INSTALLER, _ETCD)]
 
 
 def component_images(successor: Successor) -> list[Needed]:
-    return [each for name, each in images_by_component(successor).items() if name != _INSTALLER]
+    return [image for name, image in images_by_component(successor).items() if name != _INSTALLER]
 
 
 def tag_of(image: Image) -> str:
-    return image.label.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    without_digest = image.label.partition("@")[0]
+    name_and_tag = without_digest.rpartition("/")[2]  # the registry can have a colon too, before its port
+    return name_and_tag.partition(":")[2]
 
 
 def images_by_component(successor: Successor) -> dict[str, Needed]:
@@ -63,35 +81,62 @@ def images_by_component(successor: Successor) -> dict[str, Needed]:
         return {}
 
 
-def _needed(successor: Successor) -> dict[str, Needed]:
-    if (config := successor.talos) is None:
+def _find_images(successor: Successor) -> dict[str, Needed]:
+    config = successor.talos
+    if config is None:
         return {}
-    rendering, version = rendered(successor), successor.version.text()
+    rendering = rendered(successor)
     if not rendering.exact:
         raise ValueError
     documents = {key: node.plain() for key, node in rendering.documents.items()}
-    mirrors, private = dict(_mirrors(documents)), list(_private(documents))
-    has_defaults = config.spec.text("generateType") != "none" and re.fullmatch(r"v\d+\.\d+\.\d+[-.\w]*", version)
+    mirrors = dict(_mirrors(documents))
+    private = list(_private_registries(documents))
+    version = successor.version.text()
+    has_defaults = is_generated(config) and _FULL_VERSION.fullmatch(version)
     is_cached = bool(_at(documents.get(MAIN), "machine", "features", "imageCache", "localEnabled"))
-    found = {}
-    for name, (path, (kind, *below), registry) in _FIELDS.items():
-        settings = (_at(documents.get(MAIN), *path) or {}) | ((kind and _at(documents.get((kind, "")), *below)) or {})
-        is_off = settings.get("disabled") is True or settings.get("enabled") is False
-        if is_off or (path[0] == "cluster" and not successor.is_control_plane):
+
+    images = {}
+    for component in _COMPONENTS:
+        settings = _settings(documents, component)
+        if not _runs_on(successor, component, settings):
             continue
+        name = component.name
         if reference := settings.get("image"):
-            own = rendering.documents.get((kind, "")) if kind else None
-            node = (own and own.at(*below, "image")) or rendering.main.nearest(*path, "image")[0]
+            node = _image_node(rendering, component)
             patch = rendering.author(node)
             author = patch.of if patch else config
             if successor.means.live or is_reference(author, reference):
                 image = in_registry(reference, mirrors, private)
-                found[name] = Needed(f"{name} image", author, node, image, must_answer=name == _INSTALLER)
-        elif registry and has_defaults:
-            image = in_registry(f"{registry}/{name}:{version}", mirrors, private)
-            at = successor.version
-            found[name] = Needed(f"{name} image", successor.pool, at, image, named=False, certain=not is_cached)
-    return found
+                images[name] = Needed(f"{name} image", author, node, image, must_answer=name == _INSTALLER)
+        elif component.registry and has_defaults:
+            image = in_registry(f"{component.registry}/{name}:{version}", mirrors, private)
+            # With an image cache, the machine may never pull it.
+            images[name] = Needed(
+                f"{name} image", successor.pool, successor.version, image, named=False, certain=not is_cached
+            )
+    return images
+
+
+def _settings(documents: _Documents, component: _Component) -> dict[str, Any]:
+    in_main: dict[str, Any] = _at(documents.get(MAIN), *component.section) or {}
+    in_document: dict[str, Any] = {}
+    if component.kind:
+        in_document = _at(documents.get((component.kind, "")), *component.path_in_kind) or {}
+    return in_main | in_document
+
+
+def _runs_on(successor: Successor, component: _Component, settings: dict[str, Any]) -> bool:
+    if settings.get("disabled") is True or settings.get("enabled") is False:
+        return False
+    return successor.is_control_plane or component.section[0] != "cluster"
+
+
+def _image_node(rendering: Rendering, component: _Component) -> Node:
+    document = rendering.documents.get((component.kind, "")) if component.kind else None
+    node = document.at(*component.path_in_kind, "image") if document else None
+    if node is None:
+        node, _ = rendering.main.nearest(*component.section, "image")
+    return node
 
 
 def _at(node: Any, *keys: str) -> Any:
@@ -101,18 +146,26 @@ def _at(node: Any, *keys: str) -> Any:
 
 
 def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
-    for name, each in (_at(documents.get(MAIN), "machine", "registries", "mirrors") or {}).items():
-        if each:
-            endpoints = tuple((url, bool(each.get("overridePath"))) for url in each.get("endpoints") or ())
-            yield name, Mirror(endpoints, bool(each.get("skipFallback")))
-    for (kind, name), each in documents.items():
-        if each and kind == "RegistryMirrorConfig":
-            endpoints = tuple((one["url"], bool(one.get("overridePath"))) for one in each.get("endpoints") or ())
-            yield name, Mirror(endpoints, bool(each.get("skipFallback")))
+    """Yield each registry's mirror from the main document, and then from the documents that replace that section."""
+    in_main = _at(documents.get(MAIN), "machine", "registries", "mirrors") or {}
+    for registry, mirror in in_main.items():
+        if mirror:
+            overrides_path = bool(mirror.get("overridePath"))
+            endpoints = tuple((url, overrides_path) for url in mirror.get("endpoints") or ())
+            yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
+    for (kind, registry), mirror in documents.items():
+        if mirror and kind == "RegistryMirrorConfig":
+            entries = mirror.get("endpoints") or ()  # here each endpoint has its own overridePath
+            endpoints = tuple((entry["url"], bool(entry.get("overridePath"))) for entry in entries)
+            yield registry, Mirror(endpoints, bool(mirror.get("skipFallback")))
 
 
-def _private(documents: _Documents) -> Iterator[str]:
-    config = _at(documents.get(MAIN), "machine", "registries", "config") or {}
-    yield from (name for name, each in config.items() if each)
-    kinds = ("RegistryAuthConfig", "RegistryTLSConfig")
-    yield from (name for (kind, name), each in documents.items() if each and kind in kinds)
+def _private_registries(documents: _Documents) -> Iterator[str]:
+    """Yield the registries for which the machine has credentials or TLS settings."""
+    in_main = _at(documents.get(MAIN), "machine", "registries", "config") or {}
+    for registry, settings in in_main.items():
+        if settings:
+            yield registry
+    for (kind, registry), settings in documents.items():
+        if settings and kind in ("RegistryAuthConfig", "RegistryTLSConfig"):
+            yield registry

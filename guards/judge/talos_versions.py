@@ -3,11 +3,13 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from guards.core.preconditions.images import public
 from guards.judge.findings import Finding, Level
-from guards.judge.os_images import versions_in_names
+from guards.judge.os_images import Needed, versions_in_names
 from guards.judge.successor import Part, Successor
+from guards.judge.talos.releases import label
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal
 from guards.judge.talos_images import installer_of, kubernetes_images, tag_of
@@ -55,66 +57,88 @@ class _Talos:
     certain: bool
 
 
+class _Kubernetes(NamedTuple):
+    """A Kubernetes version that a new machine runs, and where it is set."""
+
+    version: Minor
+    description: str
+    of: Part
+    at: Node
+
+
 def talos_version_format(successor: Successor) -> Iterator[Finding]:
     """The bootstrap provider can parse `talosVersion`."""
-    config, node = successor.talos, _contract(successor)
+    config = successor.talos
+    node = _talos_version_node(successor)
     if config is None or node is None:
         return
-    is_open = "${" in node.text() and config.is_substituted and not successor.means.live
-    if not is_open and not (isinstance(node.value, str) and _CONTRACT.match(node.value)):
+    if "${" in node.text() and config.is_substituted and not successor.means.live:
+        return  # the variable is yet to be replaced
+    if not (isinstance(node.value, str) and _CONTRACT.match(node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
         yield Finding(Level.ERROR, config, node, text)
 
 
 def kubernetes_too_old(successor: Successor) -> Iterator[Finding]:
     """Kubernetes is not older than Talos supports. A machine should run at least the Talos of `talosVersion`."""
-    running, contract = _running(successor), _of_contract(successor)
-    if running and contract and running.version < contract.version:
-        contract = replace(contract, certain=False)
-    for what, of, at, version in _components(successor):
-        for talos in sorted(filter(None, (running, contract)), key=lambda each: not each.certain):
-            # A Talos that is newer than the table has at least its last minimum.
-            if (known := SUPPORTED.get(min(talos.version, max(SUPPORTED)))) and version < known[0]:
-                text = f"{what}, must be {_label(known[0])} or newer for {talos.source}; correct either in git"
-                yield _finding(successor, talos, of, at, text)
+    running = _running_talos(successor)
+    declared = _declared_talos(successor)
+    if running and declared and running.version < declared.version:
+        declared = replace(declared, certain=False)
+    candidates = [talos for talos in (running, declared) if talos]
+    candidates.sort(key=lambda talos: not talos.certain)  # only one is reported, so an error goes before a warning
+
+    for kubernetes in _kubernetes_versions(successor):
+        for talos in candidates:
+            oldest = _oldest_kubernetes(talos.version)
+            if oldest and kubernetes.version < oldest:
+                text = f"{kubernetes.description}, must be {label(oldest)} or newer for {talos.source}"
+                yield _finding(successor, talos, kubernetes.of, kubernetes.at, f"{text}; correct either in git")
                 break
 
 
 def kubernetes_too_new(successor: Successor) -> Iterator[Finding]:
     """Kubernetes is not newer than Talos supports. talosctl omits this rule, and the node applies it after the wipe."""
-    contract = _of_contract(successor)
-    talos = _running(successor) or (contract and _Talos(contract.version, contract.source, certain=False))
-    if talos is None or (known := SUPPORTED.get(talos.version)) is None:
+    talos = _running_talos(successor)
+    declared = _declared_talos(successor)
+    if talos is None and declared:
+        talos = replace(declared, certain=False)  # the machine may run a newer one
+    if talos is None or talos.version not in SUPPORTED:
         return
-    for what, of, at, version in _components(successor):
-        if version > known[1]:
-            text = f"{what}, at most {_label(known[1])} is supported by {talos.source}; "
-            text += (
-                "upgrade Talos too, in git" if talos.certain else "fine where the machines run a newer Talos than that"
-            )
-            yield _finding(successor, talos, of, at, text)
+    _, newest = SUPPORTED[talos.version]
+    advice = "upgrade Talos too, in git" if talos.certain else "fine where the machines run a newer Talos than that"
+    for kubernetes in _kubernetes_versions(successor):
+        if kubernetes.version > newest:
+            text = f"{kubernetes.description}, at most {label(newest)} is supported by {talos.source}; {advice}"
+            yield _finding(successor, talos, kubernetes.of, kubernetes.at, text)
 
 
 def talos_older_than_its_configuration(successor: Successor) -> Iterator[Finding]:
     """No Talos that reads the configuration is older than the one that it is generated for."""
-    config, contract, provider = successor.talos, _of_contract(successor), successor.provider_talos
+    config = successor.talos
     if config is None or not is_generated(config):
         return
-    if provider and (provider < contract.version if contract else _contract(successor) is None):
-        contract = _Talos(provider, f"the bootstrap provider's Talos {_label(provider)}", certain=True)
-    for talos in dict.fromkeys(filter(None, (_running(successor), _booted(successor)))):
-        if contract and talos.version < contract.version:
-            breaks = talos.certain and any(talos.version < each <= contract.version for each in _NEW_DOCUMENTS)
-            text = (
-                f"{contract.source} is newer than {talos.source}, which {'cannot' if breaks else 'may not'} read the "
-                "generated configuration; upgrade Talos, or lower talosVersion, in git"
-            )
-            yield _finding(successor, replace(talos, certain=breaks), config, _contract(successor) or config.spec, text)
+    target = _target_talos(successor)
+    if target is None:
+        return
+    node = _talos_version_node(successor) or config.spec
+    # The two are the same if no patch names an installer.
+    for talos in dict.fromkeys((_running_talos(successor), _boot_talos(successor))):
+        if talos is None or talos.version >= target.version:
+            continue
+        breaks = talos.certain and any(talos.version < since <= target.version for since in _NEW_DOCUMENTS)
+        text = (
+            f"{target.source} is newer than {talos.source}, which {'cannot' if breaks else 'may not'} read the "
+            "generated configuration; upgrade Talos, or lower talosVersion, in git"
+        )
+        yield _finding(successor, replace(talos, certain=breaks), config, node, text)
 
 
 def installer_beside_the_factory(successor: Successor) -> Iterator[Finding]:
     """No patch names an installer beside `imageFactory`. The machine would start, but maybe without its extensions."""
-    if successor.talos and successor.talos.spec.entries("imageFactory") and (installer := installer_of(successor)):
+    if successor.talos is None or not successor.talos.spec.entries("imageFactory"):
+        return
+    if installer := installer_of(successor):
         text = "imageFactory and a patch both set the installer, and only one can apply; remove it from the patch"
         yield Finding(Level.WARNING, installer.of, installer.at, text)
 
@@ -123,64 +147,116 @@ def _finding(successor: Successor, talos: _Talos, of: Part, at: Node, text: str)
     return Finding(Level.ERROR if talos.certain else Level.WARNING, of, at, text, version_name(successor))
 
 
-def _components(successor: Successor) -> Iterator[tuple[str, Part, Node, Minor]]:
+def _oldest_kubernetes(talos: Minor) -> Minor | None:
+    # A Talos that is newer than the table has at least its last minimum.
+    supported = SUPPORTED.get(min(talos, max(SUPPORTED)))
+    return supported[0] if supported else None
+
+
+def _kubernetes_versions(successor: Successor) -> Iterator[_Kubernetes]:
     """Yield the Kubernetes versions that Talos compares with its own: those in the tags of the component images."""
     images = kubernetes_images(successor)
+    pinned = [image for image in images if image.named]
+    all_pinned = bool(images) and len(pinned) == len(images)
     version = minor(successor.version.text())
-    if version and not (images and all(each.named for each in images)):
-        yield f"version is {successor.version.text()[:40]}", successor.pool, successor.version, version
-    for each in images:
-        if each.named and (pinned := minor(tag_of(each.image))):
-            yield f"the {each.what} has the tag {tag_of(each.image)}", each.of, each.at, pinned
+    if version and not all_pinned:
+        yield _Kubernetes(version, f"version is {successor.version.text()[:40]}", successor.pool, successor.version)
+    for need in pinned:
+        tag = tag_of(need.image)
+        if version := minor(tag):
+            yield _Kubernetes(version, f"the {need.what} has the tag {tag}", need.of, need.at)
 
 
-def _contract(successor: Successor) -> Node | None:
+def _talos_version_node(successor: Successor) -> Node | None:
+    """Return the value of `talosVersion`, if it is set and has an effect."""
     config = successor.talos
-    node = config.spec.at("talosVersion") if config and config.spec.text("generateType") != "none" else None
+    if config is None or not is_generated(config):
+        return None
+    node = config.spec.at("talosVersion")
     return node if node and node.value != "" else None
 
 
-def _of_contract(successor: Successor) -> _Talos | None:
-    node = _contract(successor)
-    version = minor(node.text()) if node else None
-    return _Talos(version, f"talosVersion {_label(version)}{_line(node)}", certain=True) if node and version else None
+def _declared_talos(successor: Successor) -> _Talos | None:
+    node = _talos_version_node(successor)
+    if node is None:
+        return None
+    version = minor(node.text())
+    if version is None:
+        return None
+    return _Talos(version, f"talosVersion {label(version)}{_location(node)}", certain=True)
 
 
-def _running(successor: Successor) -> _Talos | None:
+def _target_talos(successor: Successor) -> _Talos | None:
+    """Return the Talos that the provider generates for: `talosVersion`, but at most and by default its own."""
+    declared = _declared_talos(successor)
+    provider = successor.provider_talos
+    if provider is None:
+        return declared
+    if _talos_version_node(successor) is None or (declared and provider < declared.version):
+        return _Talos(provider, f"the bootstrap provider's Talos {label(provider)}", certain=True)
+    return declared
+
+
+def _running_talos(successor: Successor) -> _Talos | None:
     """Return the Talos version that the installer or the OS image is named after."""
-    if (config := successor.talos) is None:
+    config = successor.talos
+    if config is None:
         return None
+    installer = installer_of(successor)
+    declared = _declared_talos(successor)
+    if config.spec.entries("imageFactory") and declared:
+        source = f"the installer that imageFactory builds for {declared.source}"
+        return _Talos(declared.version, source, certain=config.certain and installer is None)
+
     # The machines of other providers usually boot an installed Talos, and then never run the installer.
-    installs, installer = is_metal(successor) or not successor.infrastructure_kind, installer_of(successor)
-    if config.spec.entries("imageFactory") and (contract := _of_contract(successor)):
-        source = f"the installer that imageFactory builds for {contract.source}"
-        return _Talos(contract.version, source, certain=config.certain and installer is None)
-    template = successor.infrastructure
-    for field, _, found in versions_in_names(template) if template and not installs else ():
-        if named := [(each[0], each[1]) for each in found if min(SUPPORTED) <= each < FIRST_KUBERNETES]:
-            return _Talos(named[0], f"Talos {_label(named[0])}, after which {field} of {template} is named", False)
+    runs_installer = is_metal(successor) or not successor.infrastructure_kind
+    if successor.infrastructure and not runs_installer:
+        talos = _talos_of_os_image(successor.infrastructure)
+        if talos:
+            return talos
     if installer is None:
-        return _booted(successor)  # it installs its own version
-    if not (re.match(r"v1\.\d+\.\d", tag := tag_of(installer.image)) and (version := minor(tag))):
+        return _boot_talos(successor)  # it installs its own version
+    return _talos_of_installer(installer, is_run=runs_installer)
+
+
+def _talos_of_os_image(template: Part) -> _Talos | None:
+    for name in versions_in_names(template):
+        for numbers in name.versions:
+            if min(SUPPORTED) <= numbers < FIRST_KUBERNETES:
+                version = (numbers[0], numbers[1])
+                source = f"Talos {label(version)}, after which {name.field} of {template} is named"
+                return _Talos(version, source, certain=False)
+    return None
+
+
+def _talos_of_installer(installer: Needed, *, is_run: bool) -> _Talos | None:
+    tag = tag_of(installer.image)
+    version = minor(tag) if re.match(r"v1\.\d+\.\d", tag) else None
+    if version is None:
         return None
-    certain = installs and installer.of.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
-    return _Talos(version, f"the installer of Talos {tag}{_line(installer.at)}", certain)
+    certain = is_run and installer.of.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
+    return _Talos(version, f"the installer of Talos {tag}{_location(installer.at)}", certain)
 
 
-def _booted(successor: Successor) -> _Talos | None:
+def _boot_talos(successor: Successor) -> _Talos | None:
     """Return the Talos of Sidero's Environment, which reads the configuration before any installer runs."""
     environment = successor.environments.get(successor.environment_name)
-    found = _BOOT_FILE.search(public(environment.spec.text("initrd", "url"))) if environment else None
-    if not (found and (version := minor(found[2]))):
+    if environment is None:
+        return None
+    match = _BOOT_FILE.search(public(environment.spec.text("initrd", "url")))
+    if match is None:
+        return None
+    official_path, number = match.groups()
+    version = minor(number)
+    if version is None:
         return None
     # A Server that is not at hand may name another Environment.
-    is_sure = successor.server.certain if successor.server else any(each.certain for each in successor.servers or ())
-    return _Talos(version, f"Talos {_label(version)} of {environment}", certain=is_sure and bool(found[1]))
+    if successor.server:
+        is_server_known = successor.server.certain
+    else:
+        is_server_known = any(server.certain for server in successor.servers or ())
+    return _Talos(version, f"Talos {label(version)} of {environment}", certain=is_server_known and bool(official_path))
 
 
-def _line(node: Node) -> str:
+def _location(node: Node) -> str:
     return f" ({node.place.path}:{node.place.line})" if node.place.path else ""
-
-
-def _label(version: Minor) -> str:
-    return f"v{version[0]}.{version[1]}"

@@ -45,32 +45,44 @@ def minor_skip(successor: Successor) -> Iterator[Finding]:
     if successor.is_control_plane and successor.before is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
         yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
-    elif text := _step(successor, "minor-skip"):
+    elif text := _step_violation(successor, "minor-skip"):
         yield Finding(Level.ERROR, successor.pool, successor.version, text)
 
 
 def downgrade(successor: Successor) -> Iterator[Finding]:
     """A control plane does not go down. Going down by one minor version may revert an unfinished upgrade."""
-    if successor.before and (text := _step(successor, "downgrade")):
-        was, now = minor(successor.before.version.text()), minor(successor.version.text())
-        if was and now == (was[0], was[1] - 1):
-            text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
-            yield Finding(Level.WARNING, successor.pool, successor.version, text)
-        else:
-            yield Finding(Level.ERROR, successor.pool, successor.version, text)
+    text = _step_violation(successor, "downgrade")
+    if successor.before is None or not text:
+        return
+    old = minor(successor.before.version.text())
+    new = minor(successor.version.text())
+    if old and new == (old[0], old[1] - 1):
+        text += ". If this reverts an unfinished upgrade, a run accepts it. `plan --context` tells whether it does"
+        yield Finding(Level.WARNING, successor.pool, successor.version, text)
+    else:
+        yield Finding(Level.ERROR, successor.pool, successor.version, text)
 
 
-def _step(successor: Successor, rule: str) -> str:
-    before = successor.before if successor.is_control_plane else None
-    was, wanted = before.version.text() if before else "", successor.version.text()
-    step = unsupported_step([was], wanted) if _is_usable(was) and _is_usable(wanted) else None
-    return sentences.with_fix(step[1], [safe(step[2])]) if step and step[0] == rule else ""
+def _step_violation(successor: Successor, rule: str) -> str:
+    """Return the cause and the fix if a control plane's change of version breaks `rule`, or an empty string."""
+    if not successor.is_control_plane or successor.before is None:
+        return ""
+    old = successor.before.version.text()
+    new = successor.version.text()
+    if not _is_usable(old) or not _is_usable(new):
+        return ""
+    violation = unsupported_step([old], new)
+    if violation is None:
+        return ""
+    broken_rule, cause, fix = violation
+    return sentences.with_fix(cause, [safe(fix)]) if broken_rule == rule else ""
 
 
 def worker_skew(successor: Successor) -> Iterator[Finding]:
     """Cluster API creates a worker of this version under this control plane."""
-    above, version = successor.control_plane, successor.version.text()
-    if not (above and _is_usable(version) and _is_usable(above.version.text())):
+    control_plane = successor.control_plane
+    version = successor.version.text()
+    if not (control_plane and _is_usable(version) and _is_usable(control_plane.version.text())):
         return
     workers = replace(
         BLANK_POOL,
@@ -79,7 +91,7 @@ def worker_skew(successor: Successor) -> Iterator[Finding]:
         # Until it is their turn, kubeadm workers stay a minor version behind.
         joins_with_kubeadm=successor.rolls and successor.bootstrap_kind == "KubeadmConfig",
     )
-    if why := skew(workers, above.version.text(), str(above.pool)):
+    if why := skew(workers, control_plane.version.text(), str(control_plane.pool)):
         text = f"{why}, or Cluster API creates no replacement; correct it in git"
         yield Finding(Level.ERROR, successor.pool, successor.version, text)
 
@@ -89,9 +101,9 @@ def image_of_another_version(successor: Successor) -> Iterator[Finding]:
     wanted = numbers_of(successor.version.text())
     if not wanted or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
         return
-    for field, node, found in versions_in_names(successor.infrastructure):
-        named = [each for each in found if each >= FIRST_KUBERNETES]
-        if named and not any(each[: len(wanted)] == wanted[: len(each)] for each in named):
+    for field, node, versions in versions_in_names(successor.infrastructure):
+        named = [version for version in versions if version >= FIRST_KUBERNETES]
+        if named and not any(versions_agree(version, wanted) for version in named):
             text = (
                 f"the image in {field} is named after v{'.'.join(map(str, named[0]))}, but {successor.pool} has "
                 f"version {successor.version.text()}; unless it installs Kubernetes at boot, change the image too"
@@ -102,13 +114,17 @@ def image_of_another_version(successor: Successor) -> Iterator[Finding]:
 def pinned_component(successor: Successor) -> Iterator[Finding]:
     """A Talos patch does not keep the kubelet or another component at another version. That may be intended."""
     wanted = numbers_of(successor.version.text())
-    for each in kubernetes_images(successor) if len(wanted) == 3 else ():
-        if each.named and len(pinned := numbers_of(tag_of(each.image))) == 3 and pinned != wanted:
+    if len(wanted) != 3:
+        return
+    for need in kubernetes_images(successor):
+        tag = tag_of(need.image)
+        pinned = numbers_of(tag)
+        if need.named and len(pinned) == 3 and pinned != wanted:
             text = (
-                f"the {each.what} is pinned to {tag_of(each.image)}, so version {successor.version.text()} of "
+                f"the {need.what} is pinned to {tag}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
             )
-            yield Finding(Level.WARNING, each.of, each.at, text)
+            yield Finding(Level.WARNING, need.of, need.at, text)
 
 
 def _is_usable(version: str) -> bool:
@@ -116,5 +132,13 @@ def _is_usable(version: str) -> bool:
 
 
 def numbers_of(version: str) -> tuple[int, ...]:
-    found = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", version)
-    return tuple(int(each) for each in found.groups() if each) if found else ()
+    """Return the two or three numbers with which a version begins, or none if it is no version."""
+    match = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", version)
+    if match is None:
+        return ()
+    return tuple(int(number) for number in match.groups() if number)
+
+
+def versions_agree(first: tuple[int, ...], second: tuple[int, ...]) -> bool:
+    """Return whether the numbers that both versions have are equal, as for 1.34 and 1.34.2."""
+    return first[: len(second)] == second[: len(first)]

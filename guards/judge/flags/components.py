@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from guards.judge.flags.table import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER
 from guards.judge.successor import Part, Successor
 from guards.judge.talos.merging import MAIN
-from guards.judge.talos.rendering import rendered
+from guards.judge.talos.rendering import Rendering, rendered
 from guards.judge.talos_images import images_by_component, tag_of
 from guards.judge.versions import FIRST_KUBERNETES
 from guards.shared.located import Node
@@ -47,58 +47,88 @@ class Component:
 
 def components(successor: Successor) -> list[Component]:
     """Return the components of the machine that are given any flag or feature gate."""
-    version, config = minor(successor.version.text()), successor.talos or successor.kubeadm
-    if version is None or config is None:
+    version = minor(successor.version.text())
+    if version is None:
         return []
-    found = _of_talos(successor, version) if successor.uses_talos else _of_kubeadm(successor, config, version)
-    return [each for each in found if each.flags or each.file_gates]
+    if successor.talos:
+        candidates = _talos_components(successor, version)
+    elif successor.kubeadm:
+        candidates = _kubeadm_components(successor, successor.kubeadm, version)
+    else:
+        return []
+    return [component for component in candidates if component.flags or component.file_gates]
 
 
-def _of_kubeadm(successor: Successor, config: Part, version: Minor) -> Iterator[Component]:
-    """A replacement always joins, so initConfiguration does not apply to it."""
-    paths = {KUBELET: ("joinConfiguration", "nodeRegistration", "kubeletExtraArgs")}
+def _kubeadm_components(successor: Successor, config: Part, version: Minor) -> Iterator[Component]:
+    # A replacement always joins, so initConfiguration does not apply to it.
+    flags = _kubeadm_flags(config, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
+    yield Component(KUBELET, version, tuple(flags))
     if successor.is_control_plane:
-        paths |= {name: ("clusterConfiguration", key, "extraArgs") for name, key in _CONTROL_PLANE.items()}
-    for name, path in paths.items():
-        listed = [(each.text("name"), Node(each.text("value"), each.place)) for each in config.spec.items(*path)]
-        given = (*config.spec.entries(*path).items(), *listed)  # v1beta1 has a map, and v1beta2 a list
-        field = ".".join(path)
-        flags = (Setting(_flag(key), node, config, field) for key, node in given if node.value is not None)
-        yield Component(name, version, tuple(flags))
+        for name, key in _CONTROL_PLANE.items():
+            flags = _kubeadm_flags(config, "clusterConfiguration", key, "extraArgs")
+            yield Component(name, version, tuple(flags))
 
 
-def _of_talos(successor: Successor, version: Minor) -> Iterator[Component]:
-    rendering, images = rendered(successor), images_by_component(successor)
+def _kubeadm_flags(config: Part, *path: str) -> Iterator[Setting]:
+    """Yield the flags at `path`, where v1beta1 has a map and v1beta2 a list."""
+    field = ".".join(path)
+    for name, value in config.spec.entries(*path).items():
+        if value.value is not None:
+            yield Setting(_flag_name(name), value, config, field)
+    for entry in config.spec.items(*path):
+        value = Node(entry.text("value"), entry.place)
+        yield Setting(_flag_name(entry.text("name")), value, config, field)
 
-    def settings(kind: str, *path: str) -> Iterator[Setting]:
-        document = rendering.documents.get((kind, ""))
-        for key, node in document.entries(*path).items() if document else ():
-            for value in node.items() if isinstance(node.value, list) else [node]:  # a list repeats the flag
-                patch, field = rendering.author(value), ".".join(filter(None, (kind, *path)))
-                if patch and value.value is not None:
-                    yield Setting(_flag(key), value, patch.of, f"{field} of {patch.name}")
 
-    sections = {KUBELET: ("machine", "kubelet")}
+def _talos_components(successor: Successor, version: Minor) -> Iterator[Component]:
+    yield _talos_component(successor, KUBELET, ("machine", "kubelet"), version)
     if successor.is_control_plane:
-        sections |= {name: ("cluster", key) for name, key in _CONTROL_PLANE.items() if not _is_off(successor, name)}
-    for name, section in sections.items():
-        flags = (*settings(MAIN[0], *section, "extraArgs"), *settings(_DOCUMENTS[name], "extraArgs"))
-        gates = (
-            *settings(MAIN[0], *section, "extraConfig", "featureGates"),
-            *settings(_DOCUMENTS[name], "config", "featureGates"),
-        )
-        # The image decides what runs, and a patch may pin it.
-        tagged = minor(tag_of(images[name].image)) if name in images else None
-        runs = tagged if tagged and FIRST_KUBERNETES <= tagged < (2, 0) else None
-        yield Component(name, runs or version, flags, gates if name == KUBELET else (), certain=runs is not None)
+        for name, key in _CONTROL_PLANE.items():
+            if not _is_disabled(rendered(successor), name):
+                yield _talos_component(successor, name, ("cluster", key), version)
 
 
-def _is_off(successor: Successor, name: str) -> bool:
+def _talos_component(successor: Successor, name: str, section: tuple[str, str], pool_version: Minor) -> Component:
     rendering = rendered(successor)
+    main_kind, _ = MAIN
+    flags = list(_talos_settings(rendering, main_kind, *section, "extraArgs"))
+    flags += _talos_settings(rendering, _DOCUMENTS[name], "extraArgs")
+    gates: list[Setting] = []
+    if name == KUBELET:
+        gates += _talos_settings(rendering, main_kind, *section, "extraConfig", "featureGates")
+        gates += _talos_settings(rendering, _DOCUMENTS[name], "config", "featureGates")
+    version = _image_version(successor, name)  # the image decides what runs, and a patch may pin it
+    return Component(name, version or pool_version, tuple(flags), tuple(gates), certain=version is not None)
+
+
+def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Setting]:
+    document = rendering.documents.get((kind, ""))
+    if document is None:
+        return
+    field = ".".join((kind, *path) if kind else path)
+    for name, node in document.entries(*path).items():
+        values = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
+        for value in values:
+            patch = rendering.author(value)
+            if patch and value.value is not None:
+                yield Setting(_flag_name(name), value, patch.of, f"{field} of {patch.name}")
+
+
+def _image_version(successor: Successor, name: str) -> Minor | None:
+    """Return the Kubernetes version in the tag of a component's image, or None if there is none."""
+    images = images_by_component(successor)
+    if name not in images:
+        return None
+    version = minor(tag_of(images[name].image))
+    return version if version and FIRST_KUBERNETES <= version < (2, 0) else None
+
+
+def _is_disabled(rendering: Rendering, name: str) -> bool:
+    if rendering.main.text("machine", "controlPlane", _CONTROL_PLANE[name], "disabled") == "True":
+        return True
     document = rendering.documents.get((_DOCUMENTS[name], ""))
-    is_disabled = rendering.main.text("machine", "controlPlane", _CONTROL_PLANE[name], "disabled") == "True"
-    return is_disabled or bool(document and document.text("enabled") == "False")
+    return document is not None and document.text("enabled") == "False"
 
 
-def _flag(name: object) -> str:
+def _flag_name(name: object) -> str:
     return str(name).replace("_", "-")

@@ -3,18 +3,21 @@
 import re
 
 _RESERVED = re.compile(r"([-a-z0-9]+\.){0,8}(kubernetes|k8s)\.io/[-\w.]{0,63}")
-_OWN = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io/.*")
+_KUBELET_NAMESPACES = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io/.*")
 _ALLOWED = {
-    *(f"kubernetes.io/{name}" for name in ("hostname", "os", "arch")),
-    *(f"beta.kubernetes.io/{name}" for name in ("os", "arch", "instance-type")),
-    *(
-        f"{domain}.kubernetes.io/{name}"
-        for domain in ("topology", "failure-domain.beta")
-        for name in ("zone", "region")
-    ),
+    "kubernetes.io/hostname",
+    "kubernetes.io/os",
+    "kubernetes.io/arch",
+    "beta.kubernetes.io/os",
+    "beta.kubernetes.io/arch",
+    "beta.kubernetes.io/instance-type",
+    "topology.kubernetes.io/zone",
+    "topology.kubernetes.io/region",
+    "failure-domain.beta.kubernetes.io/zone",
+    "failure-domain.beta.kubernetes.io/region",
 }
 
 
 def is_forbidden(label: str) -> bool:
     """Return whether this key is in a namespace of Kubernetes, and is not one that a kubelet may set itself."""
-    return bool(_RESERVED.fullmatch(label)) and not _OWN.fullmatch(label) and label not in _ALLOWED
+    return bool(_RESERVED.fullmatch(label)) and not _KUBELET_NAMESPACES.fullmatch(label) and label not in _ALLOWED

@@ -12,9 +12,10 @@ from guards.judge.successor import Successor
 from guards.judge.talos.releases import label
 from guards.talos.versions import Minor, minor
 
-_BOOLEANS = dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True) | dict.fromkeys(
-    ("0", "f", "F", "false", "False", "FALSE"), False
-)
+_BOOLEANS = {
+    **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True),
+    **dict.fromkeys(("0", "f", "F", "false", "False", "FALSE"), False),
+}
 """The spellings that the components accept for the value of a feature gate."""
 _PLUGIN_LISTS = ("enable-admission-plugins", "disable-admission-plugins")
 
@@ -24,18 +25,14 @@ Fault = tuple[Setting, str]
 
 def removed_flag(successor: Successor) -> Iterator[Finding]:
     """Each component starts with its flags and feature gates."""
-    given = components(successor)
-    for component in given:
-        for setting, what in (*_flags(component), *_plugins(component), *_gates(component), *_labels(component)):
-            text = (
-                f"{component.name} {label(component.version)} does not start with {what}; "
-                f"remove it from {setting.field} in git"
-            )
-            level = Level.ERROR
-            if not (component.certain and setting.of.certain):
-                level, text = Level.WARNING, f"if a new machine gets this version and this setting, {text}"
-            yield Finding(level, setting.of, setting.value, text, f"{component.name}/{setting.name}")
-    if (newest := max((each.version for each in given), default=table.NEWEST)) > table.NEWEST:
+    configured = components(successor)
+    for component in configured:
+        for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):
+            for setting, description in check(component):
+                yield _finding(component, setting, description)
+
+    newest = max((component.version for component in configured), default=table.NEWEST)
+    if newest > table.NEWEST:
         text = (
             f"which flags and feature gates Kubernetes {label(newest)} has removed; this release knows them up to "
             f"{label(table.NEWEST)}, so read the release notes of Kubernetes"
@@ -43,28 +40,44 @@ def removed_flag(successor: Successor) -> Iterator[Finding]:
         yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text)
 
 
-def _flags(component: Component) -> Iterator[Fault]:
-    for each in component.flags:
-        if _has_passed(table.REMOVED_FLAGS[component.name].get(each.name), component.version):
-            yield each, f"the removed flag {each.name}"
+def _finding(component: Component, setting: Setting, description: str) -> Finding:
+    level = Level.ERROR
+    text = (
+        f"{component.name} {label(component.version)} does not start with {description}; "
+        f"remove it from {setting.field} in git"
+    )
+    if not (component.certain and setting.of.certain):
+        level = Level.WARNING
+        text = f"if a new machine gets this version and this setting, {text}"
+    return Finding(level, setting.of, setting.value, text, f"{component.name}/{setting.name}")
 
 
-def _plugins(component: Component) -> Iterator[Fault]:
-    for flag in (each for each in component.flags if component.name == table.API_SERVER and each.name in _PLUGIN_LISTS):
-        for name in _entries(flag):
-            if _has_passed(table.REMOVED_PLUGINS.get(name), component.version):
-                yield replace(flag, name=name), f"the removed admission plugin {name} in {flag.name}"
+def _removed_flags(component: Component) -> Iterator[Fault]:
+    for flag in component.flags:
+        if _has_passed(table.REMOVED_FLAGS[component.name].get(flag.name), component.version):
+            yield flag, f"the removed flag {flag.name}"
 
 
-def _labels(component: Component) -> Iterator[Fault]:
-    for flag in (each for each in component.flags if (component.name, each.name) == (table.KUBELET, "node-labels")):
-        for key in filter(is_forbidden, (each.partition("=")[0].strip() for each in _entries(flag))):
+def _removed_plugins(component: Component) -> Iterator[Fault]:
+    if component.name != table.API_SERVER:
+        return
+    for flag, plugin in _entries(component, *_PLUGIN_LISTS):
+        if _has_passed(table.REMOVED_PLUGINS.get(plugin), component.version):
+            yield replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}"
+
+
+def _reserved_labels(component: Component) -> Iterator[Fault]:
+    if component.name != table.KUBELET:
+        return
+    for flag, entry in _entries(component, "node-labels"):
+        key = entry.partition("=")[0].strip()
+        if is_forbidden(key):
             yield flag, f"the reserved label {key} in node-labels"
 
 
-def _gates(component: Component) -> Iterator[Fault]:
-    emulated = _emulated(component)
-    for name, (gate, value) in _last_values(component).items():
+def _refused_gates(component: Component) -> Iterator[Fault]:
+    emulated = _emulated_version(component)
+    for name, (gate, value) in _effective_gates(component).items():
         since, locked = table.LOCKED_GATES.get(name, (None, None))
         if _has_passed(table.REMOVED_GATES.get(name), component.version):
             yield gate, f"the removed feature gate {name}"
@@ -72,26 +85,35 @@ def _gates(component: Component) -> Iterator[Fault]:
             yield gate, f"{name}={str(value).lower()}, because that feature gate is locked to {str(locked).lower()}"
 
 
-def _last_values(component: Component) -> dict[str, tuple[Setting, bool | None]]:
+def _effective_gates(component: Component) -> dict[str, tuple[Setting, bool | None]]:
     """Return each feature gate with the value that counts: a flag overrides earlier flags and the kubelet's file."""
-    found = {each.name: (each, _BOOLEANS.get(each.value.text())) for each in component.file_gates}
-    for flag in (each for each in component.flags if each.name == "feature-gates"):
-        for entry in _entries(flag):
-            key, _, value = entry.partition("=")
-            name = re.sub(r"^(kube)?\s*:", "", key).strip()
-            found[name] = replace(flag, name=name), _BOOLEANS.get(value.strip())
-    return found
+    gates = {gate.name: (gate, _BOOLEANS.get(gate.value.text())) for gate in component.file_gates}
+    for flag, entry in _entries(component, "feature-gates"):
+        key, _, value = entry.partition("=")
+        name = re.sub(r"^(kube)?\s*:", "", key).strip()  # `kube:Name` means the same as `Name`
+        gates[name] = (replace(flag, name=name), _BOOLEANS.get(value.strip()))
+    return gates
 
 
-def _emulated(component: Component) -> Minor | None:
+def _emulated_version(component: Component) -> Minor | None:
     """Return the version whose locks apply; None if it is unknown. Emulation brings no removed flag or gate back."""
-    given = [entry for each in component.flags if each.name == "emulated-version" for entry in _entries(each)]
-    versions = [minor(each.rpartition("=")[2].strip()) for each in given]
-    return None if None in versions else min([component.version, *filter(None, versions)])
+    oldest = component.version
+    for _, entry in _entries(component, "emulated-version"):
+        version = minor(entry.rpartition("=")[2].strip())
+        if version is None:
+            return None
+        oldest = min(oldest, version)
+    return oldest
 
 
-def _entries(flag: Setting) -> list[str]:
-    return [each.strip() for each in flag.value.text().split(",") if each.strip()]
+def _entries(component: Component, *flag_names: str) -> Iterator[tuple[Setting, str]]:
+    """Yield each comma-separated entry of the flags with these names, with its flag."""
+    for flag in component.flags:
+        if flag.name not in flag_names:
+            continue
+        for entry in flag.value.text().split(","):
+            if entry.strip():
+                yield flag, entry.strip()
 
 
 def _has_passed(since: Minor | None, version: Minor) -> bool:

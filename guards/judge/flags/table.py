@@ -10,12 +10,19 @@ from guards.talos.versions import Minor
 
 NEWEST: Minor = (1, 36)
 """The newest version that the table is known to cover completely. A newer one is also reported as not checked."""
-API_SERVER, CONTROLLER_MANAGER = "kube-apiserver", "kube-controller-manager"
-SCHEDULER, KUBELET = "kube-scheduler", "kubelet"
+API_SERVER = "kube-apiserver"
+CONTROLLER_MANAGER = "kube-controller-manager"
+SCHEDULER = "kube-scheduler"
+KUBELET = "kubelet"
 
 
-def _since(names: dict[int, str]) -> dict[str, Minor]:
-    return {name: (1, number) for number, each in names.items() for name in each.split()}
+def _since(names_by_minor: dict[int, str]) -> dict[str, Minor]:
+    """Return the version under which each name of a table is listed."""
+    versions = {}
+    for number, names in names_by_minor.items():
+        for name in names.split():
+            versions[name] = (1, number)
+    return versions
 
 
 _FLAGS = {
@@ -240,9 +247,8 @@ REMOVED_FLAGS = {component: _since(names) for component, names in _FLAGS.items()
 REMOVED_GATES = _since(_GATES)
 """The gates that none of the four components knows any more."""
 LOCKED_GATES = {
-    name: (since, value)
-    for value, names in ((True, _LOCKED_ON), (False, _LOCKED_OFF))
-    for name, since in _since(names).items()
+    **{name: (since, True) for name, since in _since(_LOCKED_ON).items()},
+    **{name: (since, False) for name, since in _since(_LOCKED_OFF).items()},
 }
 """The version from which a gate accepts only one value, and that value."""
 REMOVED_PLUGINS = _since(_PLUGINS)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.judge.findings import Finding, Level
-from guards.judge.successor import Successor
+from guards.judge.successor import Part, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.rendering import Rendering, is_generated
 from guards.judge.talos.reporting import about, report
@@ -16,27 +16,39 @@ from guards.judge.talos.reporting import about, report
 
 def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
     """A control plane's next machine has the type controlplane, and that of any other pool the type worker."""
-    for finding in _mismatches(successor, rendering):
-        yield finding if finding.of.certain else replace(finding, level=Level.WARNING)
-
-
-def _mismatches(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    config, patched = successor.talos, rendering.main.at("machine", "type")
+    config = successor.talos
     if config is None or config.only_founds:
         return
-    generated = config.spec.at("generateType")
-    if generated and (fault := _fault(successor, generated.text())):
-        # Workers and members are generated with different keys, so a patch can only turn init into controlplane.
-        is_overridden = successor.is_control_plane and generated.text() == "init" and patched and patched.text()
-        if not is_overridden:
-            yield report(Level.ERROR, config, generated, f"generateType {fault}")
-    if patched and patched.text():
-        if fault := _fault(successor, patched.text()):
-            yield about(successor, rendering, patched, f"machine.type {fault}")
-    elif not is_generated(config) and rendering.exact and rendering.main.at("machine"):
-        is_filled_in_later = not successor.means.live and config.placeholder.search(config.spec.text("data"))
-        if not is_filled_in_later and (fault := _fault(successor, "")):
-            yield report(Level.ERROR, config, config.spec, f"data: machine.type {fault}")
+    for check in (_wrong_generate_type, _wrong_type_field):
+        for finding in check(successor, rendering, config):
+            yield finding if finding.of.certain else replace(finding, level=Level.WARNING)
+
+
+def _wrong_generate_type(successor: Successor, rendering: Rendering, config: Part) -> Iterator[Finding]:
+    node = config.spec.at("generateType")
+    if node is None:
+        return
+    # Workers and members are generated with different keys, so a patch can only turn init into controlplane.
+    if successor.is_control_plane and node.text() == "init" and rendering.main.text("machine", "type"):
+        return
+    if fault := _fault(successor, node.text()):
+        yield report(Level.ERROR, config, node, f"generateType {fault}")
+
+
+def _wrong_type_field(successor: Successor, rendering: Rendering, config: Part) -> Iterator[Finding]:
+    node = rendering.main.at("machine", "type")
+    if node and node.text():
+        if fault := _fault(successor, node.text()):
+            yield about(successor, rendering, node, f"machine.type {fault}")
+        return
+
+    # The field can be missing only from a configuration that is given in `data`. Talos then starts a worker.
+    if is_generated(config) or not rendering.exact or not rendering.main.at("machine"):
+        return
+    if not successor.means.live and config.placeholder.search(config.spec.text("data")):
+        return  # it may be filled in later
+    if fault := _fault(successor, ""):
+        yield report(Level.ERROR, config, config.spec, f"data: machine.type {fault}")
 
 
 def _fault(successor: Successor, machine_type: str) -> str:

@@ -7,12 +7,16 @@ Source: configpatcher and merge in talos/pkg/machinery/config.
 """
 
 from collections.abc import Mapping, Sequence
+from typing import TypeVar
 
 from guards.shared.located import Node
 
 Documents = Mapping[tuple[str, str], Node]
 """The documents of a configuration by kind and name."""
 MAIN = "", ""
+"""The key of the main document, which has neither."""
+
+_Key = TypeVar("_Key")
 
 
 class NotFollowed(Exception):
@@ -21,92 +25,139 @@ class NotFollowed(Exception):
 
 def patched(documents: Documents, patch: Node) -> Documents:
     """Return the documents after one document of a patch. Raises NotFollowed."""
-    key = patch.text("kind"), patch.text("name") if patch.text("kind") else ""
-    result = documents.get(key)
+    kind = patch.text("kind")
+    key = (kind, patch.text("name")) if kind else MAIN
+    document = documents.get(key)
     if isinstance(patch.value, list):
         for operation in patch.items():
-            result = _operated(result or Node({}, patch.place), operation)
+            document = _apply_operation(document or Node({}, patch.place), operation)
     elif isinstance(patch.value, dict):
-        result = _merged(result, patch)
+        document = _merge(document, patch)
     else:
         raise NotFollowed
-    return {each: node for each, node in {**documents, key: result}.items() if node is not None}
+    result = dict(documents)
+    _set_or_delete(result, key, document)
+    return result
 
 
-def _deletes(node: Node) -> bool:
-    return node.text("$patch") == "delete"
-
-
-def _merged(base: Node | None, patch: Node, name: str = "") -> Node | None:
-    if _deletes(patch):
+def _merge(base: Node | None, patch: Node, field: str = "") -> Node | None:
+    """Apply a strategic merge patch to the value of `field`. None stands for an absent value."""
+    if _is_deletion(patch):
         return None
     if isinstance(patch.value, dict):
-        old = base.entries() if base else {}
-        new = old | {
-            # An argument's values replace the earlier ones, even if they are a list or empty.
-            key: node if name == "extraArgs" and not _deletes(node) else _merged(old.get(key), node, key)
-            for key, node in patch.value.items()
-        }
-        kept = {key: node for key, node in new.items() if node is not None}
-        only_deletes = patch.value and not kept and base is None
-        return None if only_deletes else Node(kept, patch.place)
+        return _merge_mapping(base, patch, field)
     if isinstance(patch.value, list):
-        items = [*(base.items() if base else ()), *(each for each in patch.value if not _deletes(each))]
-        for selector in filter(_deletes, patch.value):
-            key = next((each for each in selector.entries() if each != "$patch"), "")
-            items = [each for each in items if each.text(key) != selector.text(key)]
-        return Node(items, patch.place)
+        return _merge_list(base, patch)
     return base if patch.value in (None, "") else patch
 
 
-def _operated(document: Node, operation: Node) -> Node:
-    verb, path = operation.text("op"), _keys(operation.text("path"))
-    value: Node | None = operation.entries().get("value") or Node(None, operation.place)
+def _merge_mapping(base: Node | None, patch: Node, field: str) -> Node | None:
+    entries = dict(base.entries()) if base else {}
+    for key, value in patch.entries().items():
+        if field == "extraArgs" and not _is_deletion(value):
+            entries[key] = value  # an argument's values replace the earlier ones, even if they are a list or empty
+        else:
+            _set_or_delete(entries, key, _merge(entries.get(key), value, key))
+    if base is None and patch.value and not entries:
+        return None  # a patch that only deletes does not create the parent of what it deletes
+    return Node(entries, patch.place)
+
+
+def _merge_list(base: Node | None, patch: Node) -> Node:
+    items = list(base.items()) if base else []
+    items += [item for item in patch.items() if not _is_deletion(item)]
+    for selector in patch.items():
+        if _is_deletion(selector):
+            key = next((name for name in selector.entries() if name != "$patch"), "")
+            items = [item for item in items if item.text(key) != selector.text(key)]
+    return Node(items, patch.place)
+
+
+def _is_deletion(node: Node) -> bool:
+    return node.text("$patch") == "delete"
+
+
+def _apply_operation(document: Node, operation: Node) -> Node:
+    """Apply one JSON6902 operation. Raises NotFollowed."""
+    verb = operation.text("op")
     if verb == "test":
         return document
-    if verb in ("move", "copy"):
-        source = _keys(operation.text("from"))
-        if source and (value := _at(document, source)) is not None:
-            document = _with(document, source, None, operation) if verb == "move" else document
-        elif len(path) > 2 and not {"image", "registries", "files"} & set(path):
-            value = Node("generated", operation.place)  # no rule depends on what it is
-        else:
-            raise NotFollowed
-    elif verb not in ("add", "replace", "remove"):
-        raise NotFollowed
+    path = _split_pointer(operation.text("path"))
     if not path:
         raise NotFollowed
-    return _with(document, path, None if verb == "remove" else value, operation)
+    if verb in ("add", "replace"):
+        value = operation.entries().get("value") or Node(None, operation.place)
+        return _with_value(document, path, value, operation)
+    if verb == "remove":
+        return _with_value(document, path, None, operation)
+    if verb in ("move", "copy"):
+        return _move_or_copy(document, path, operation)
+    raise NotFollowed
 
 
-def _keys(pointer: str) -> list[str]:
+def _move_or_copy(document: Node, path: Sequence[str], operation: Node) -> Node:
+    source = _split_pointer(operation.text("from"))
+    value = _value_at(document, source) if source else None
+    if value is None:
+        # The source may be a generated value. A stand-in will do only where no rule depends on what it is.
+        if len(path) <= 2 or any(key in ("image", "registries", "files") for key in path):
+            raise NotFollowed
+        value = Node("generated", operation.place)
+    elif operation.text("op") == "move":
+        document = _with_value(document, source, None, operation)
+    return _with_value(document, path, value, operation)
+
+
+def _split_pointer(pointer: str) -> list[str]:
     return [key.replace("~1", "/").replace("~0", "~") for key in pointer.split("/")[1:]]
 
 
-def _index(key: str, length: int) -> int | None:
-    return length if key == "-" else int(key) if key.isdecimal() and len(key) < 10 else None
+def _list_index(key: str, length: int) -> int | None:
+    if key == "-":
+        return length
+    if key.isdecimal() and len(key) < 10:
+        return int(key)
+    return None
 
 
-def _at(node: Node | None, keys: Sequence[str]) -> Node | None:
-    for key in keys:
-        if node is not None:
-            index = _index(key, len(node.items())) if isinstance(node.value, list) else None
-            node = node.at(key if index is None else index)
+def _value_at(node: Node | None, path: Sequence[str]) -> Node | None:
+    for key in path:
+        if node is None:
+            return None
+        index = _list_index(key, len(node.items())) if isinstance(node.value, list) else None
+        node = node.at(key if index is None else index)
     return node
 
 
-def _with(node: Node | None, keys: Sequence[str], value: Node | None, operation: Node) -> Node:
+def _with_value(node: Node | None, path: Sequence[str], value: Node | None, operation: Node) -> Node:
     """Return `node` with the value at the path, or without it if `value` is None."""
-    key, *rest = keys
+    key, *rest = path
     if rest:
-        below = _at(node, [key])
-        if node is not None and below is None and value is None:
-            return node
-        value = _with(below, rest, value, operation)
-    items = node.items() if node else []
-    index = _index(key, len(items))
-    if index is not None and (node is None or isinstance(node.value, list)):
-        inserts = value is not None and not rest and operation.text("op") != "replace"
-        return Node([*items[:index], *filter(None, [value]), *items[index + (not inserts) :]], operation.place)
-    entries = {**(node.entries() if node else {}), key: value}
-    return Node({name: each for name, each in entries.items() if each is not None}, operation.place)
+        child = _value_at(node, [key])
+        if node is not None and child is None and value is None:
+            return node  # there is nothing to remove
+        value = _with_value(child, rest, value, operation)
+
+    items = list(node.items()) if node else []
+    index = _list_index(key, len(items))
+    may_be_a_list = node is None or isinstance(node.value, list)
+    if index is None or not may_be_a_list:
+        entries = dict(node.entries()) if node else {}
+        _set_or_delete(entries, key, value)
+        return Node(entries, operation.place)
+
+    # Slices tolerate an index beyond the end, which may be that of a generated item.
+    if value is None:
+        del items[index : index + 1]
+    elif rest or operation.text("op") == "replace":
+        items[index : index + 1] = [value]
+    else:
+        items.insert(index, value)
+    return Node(items, operation.place)
+
+
+def _set_or_delete(entries: dict[_Key, Node], key: _Key, value: Node | None) -> None:
+    if value is None:
+        entries.pop(key, None)
+    else:
+        entries[key] = value

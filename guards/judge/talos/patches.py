@@ -12,7 +12,7 @@ VERBS = ("add", "replace", "remove", "move", "copy", "test")
 """The operations of a JSON6902 patch."""
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")
 """The top-level keys of the main document. All other documents have apiVersion and kind."""
-_WHOLE = ("", "/", "/machine", "/cluster")
+_ROOT_PATHS = ("", "/", "/machine", "/cluster")
 _EMPTIED = "removes the generated configuration, so no machine could boot"
 _KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 
@@ -21,14 +21,17 @@ Fault = tuple[Node, str]
 
 def faults(document: Node, talos_version: str) -> Iterator[Fault]:
     """Yield the errors in a partial machine configuration, or in a list of JSON6902 operations."""
-    if not isinstance(document.value, list):
-        yield from _part(document, known=(minor(talos_version) or TESTED) <= TESTED)
-    for operation in document.items():
-        yield from _operation(operation)
+    if isinstance(document.value, list):
+        for operation in document.items():
+            yield from _operation_faults(operation)
+    else:
+        version = minor(talos_version) or TESTED
+        yield from _strategic_faults(
+            document, check_keys=version <= TESTED
+        )  # a newer Talos can have keys that FIELDS lacks
 
 
-def _part(document: Node, *, known: bool) -> Iterator[Fault]:
-    """Yield the errors in a strategic merge patch. `known` means that FIELDS is complete for its Talos version."""
+def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
     keys = document.entries()
     if not keys:
         yield document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}"
@@ -40,39 +43,43 @@ def _part(document: Node, *, known: bool) -> Iterator[Fault]:
     else:
         for key, node in keys.items():
             if key not in SECTIONS:
-                yield node, f"unknown key {_shown(key, node)}; expected {', '.join(SECTIONS)}, or apiVersion and kind"
+                yield node, f"unknown key {_mask(key, node)}; expected {', '.join(SECTIONS)}, or apiVersion and kind"
             elif key in FIELDS:
-                yield from _section(key, node, known=known)
+                yield from _section_faults(key, node, check_keys=check_keys)
 
 
-def _section(name: str, section: Node, *, known: bool) -> Iterator[Fault]:
+def _section_faults(name: str, section: Node, *, check_keys: bool) -> Iterator[Fault]:
     if section.text("$patch"):
         yield section, f"$patch of {name} {_EMPTIED}"
     elif section.value is not None and not isinstance(section.value, dict):
         yield section, f"{name} is not a mapping"
-    for key, node in section.entries().items() if known else ():
+    if not check_keys:
+        return
+    for key, node in section.entries().items():
         if key not in FIELDS[name] and key != "$patch":
-            yield node, f"unknown key {name}.{_shown(key, node)}{_hint(key, FIELDS[name])}"
+            yield node, f"unknown key {name}.{_mask(key, node)}{_hint(key, FIELDS[name])}"
 
 
-def _shown(key: str, node: Node) -> str:
+def _mask(key: str, node: Node) -> str:
     """Mask a key that may be part of a value: in `{token: a,b}` and `token:a: b`, YAML reads the value as a key."""
     return key if _KEY.fullmatch(key) and node.value is not None else "*"
 
 
-def _hint(key: str, known: Collection[str]) -> str:
-    return "".join(f"; the closest is {each}" for each in difflib.get_close_matches(key, known, 1))
+def _hint(key: str, valid_keys: Collection[str]) -> str:
+    closest = difflib.get_close_matches(key, valid_keys, 1)
+    return f"; the closest is {closest[0]}" if closest else ""
 
 
-def _operation(entry: Node) -> Iterator[Fault]:
-    verb, path = entry.text("op"), entry.text("path")
+def _operation_faults(entry: Node) -> Iterator[Fault]:
+    verb = entry.text("op")
+    path = entry.text("path")
     if verb not in VERBS or "path" not in entry.entries():
         yield entry, f"an operation needs an op ({', '.join(VERBS)}) with a path"
     elif path and not path.startswith("/"):
         yield entry, "the path of an operation must begin with /"
     elif verb in ("add", "replace") and "value" not in entry.entries():
         yield entry, f"the {verb} operation has no value"
-    elif verb == "move" and entry.at("from") and entry.text("from") in _WHOLE:
+    elif verb == "move" and entry.at("from") and entry.text("from") in _ROOT_PATHS:
         yield entry, f"move of {entry.text('from') or 'everything'} {_EMPTIED}"
-    elif path in _WHOLE and verb in ("add", "replace", "remove", "move"):
+    elif path in _ROOT_PATHS and verb in ("add", "replace", "remove", "move"):
         yield entry, f"{verb} of {path or 'everything'} {_EMPTIED}"

@@ -9,10 +9,10 @@ import yaml
 from guards.talos.talosctl import Base, Rejection, Talosctl
 
 NO_CHANGE = "machine: {}"
-_OF_DECODING = re.compile(r"unknown keys found|not registered|cannot unmarshal|cannot construct")
+_DECODING_ERROR = re.compile(r"unknown keys found|not registered|cannot unmarshal|cannot construct")
 """Errors about what a patch contains. All others may be about what it lacks."""
-_OF_A_PATH = re.compile(r"rfc6902|failed to delete path|patch delete")
-_CHOOSE_THE_MEANING = ("apiVersion", "kind", "op", "path", "from")
+_PATH_ERROR = re.compile(r"rfc6902|failed to delete path|patch delete")
+_DEFINING_KEYS = ("apiVersion", "kind", "op", "path", "from")
 """The keys without whose values the rest of a document, or of a JSON6902 operation, says nothing."""
 
 
@@ -39,7 +39,7 @@ def _is_unknown_entry(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
     """Return whether a whole document or operation is unknown."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
-            if key.value in _CHOOSE_THE_MEANING and _is_unknown(value, placeholder):
+            if key.value in _DEFINING_KEYS and _is_unknown(value, placeholder):
                 return True
     return _is_unknown(node, placeholder)
 
@@ -83,19 +83,20 @@ def certain_rejection(talosctl: Talosctl, base: Base, written: Sequence[str], bl
     rejection = talosctl.rejection_of(replace(base, data=blank[0]), blank[1:])
     if rejection is None:
         return None
-    if _OF_DECODING.search(rejection.message):
+    if _DECODING_ERROR.search(rejection.message):
         is_complete = written[rejection.patch + 1] == blank[rejection.patch + 1]
         # Blanking has renumbered the lines of an incomplete patch.
         return rejection if is_complete else replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
-    if of_both := [error for error in _errors(rejection) if error in _errors(as_written)]:
-        return replace(rejection, message="\n".join(of_both))
+    common_errors = [error for error in _errors(rejection) if error in _errors(as_written)]
+    if common_errors:
+        return replace(rejection, message="\n".join(common_errors))
     # Even a complete patch may build on an unknown configuration, patch or path.
-    if written[0] != blank[0] or NO_CHANGE in blank or _OF_A_PATH.search(rejection.message):
+    if written[0] != blank[0] or NO_CHANGE in blank or _PATH_ERROR.search(rejection.message):
         return None
-    return _of_a_complete_patch(talosctl, base, written[1:], blank[1:])
+    return _rejection_of_a_complete_patch(talosctl, base, written[1:], blank[1:])
 
 
-def _of_a_complete_patch(
+def _rejection_of_a_complete_patch(
     talosctl: Talosctl, base: Base, written: Sequence[str], blank: Sequence[str]
 ) -> Rejection | None:
     """Return the errors that a patch without placeholders brings about, and that no later patch fixes."""

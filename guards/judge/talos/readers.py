@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.judge.findings import Finding, Level
 from guards.judge.successor import Successor
@@ -13,48 +14,76 @@ from guards.shared.located import Node
 from guards.talos.versions import Minor, minor
 
 _OFFICIAL_INSTALLER = re.compile(r".*(?:siderolabs/installer|installer[\w-]*/[0-9a-f]{64}):(v1\.\d+)\.\d.*")
-_UNSEEN = "the version of the Talos bootstrap provider"
+_PROVIDER_VERSION = "the version of the Talos bootstrap provider"
+
+
+class Feature(NamedTuple):
+    """A document kind or a key in a patch that only newer versions of Talos know."""
+
+    name: str
+    since: Minor
+    patch: Patch
+    at: Node
 
 
 def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
     """The provider parses a pool's patches with the Talos that it is built on, and only for a new Machine."""
-    config, provider = successor.talos, successor.provider_talos
+    config = successor.talos
     if config is None:
         return
-    own = [each for each in rendering.patches if each.of is config and not each.is_implied]
-    wanted = [(since, what, at, patch) for patch in own for since, what, at in needs(patch)]
-    if provider:
-        for since, what, at, patch in (each for each in wanted if each[0] > provider):
-            text = (
-                f"{what} needs Talos {label(since)}, but the bootstrap provider is built on {label(provider)}, so a "
-                "new machine gets no configuration; upgrade the provider first, or remove it"
-            )
-            yield in_patch(patch, at, text)
-    elif wanted:
-        since, what, at, _ = max(wanted, key=lambda each: each[0])
-        yield Finding(Level.NOT_CHECKED, config, at, f"{_UNSEEN}; for {what} it must be built on {label(since)}")
+    features: list[Feature] = []
+    for patch in rendering.patches:
+        if patch.of is config and not patch.is_implied:  # Sidero's patches never reach the provider
+            features += new_features(patch)
+
+    if successor.provider_talos:
+        yield from _unknown_to_the_provider(features, successor.provider_talos)
+    elif features:
+        newest = max(features, key=lambda feature: feature.since)
+        text = f"{_PROVIDER_VERSION}; for {newest.name} it must be built on {label(newest.since)}"
+        yield Finding(Level.NOT_CHECKED, config, newest.at, text)
     elif rendering.contract is None and is_generated(config) and not config.spec.text("talosVersion"):
-        yield Finding(Level.NOT_CHECKED, config, config.spec, f"{_UNSEEN}, which is the default of talosVersion")
+        yield Finding(
+            Level.NOT_CHECKED, config, config.spec, f"{_PROVIDER_VERSION}, which is the default of talosVersion"
+        )
+
+
+def _unknown_to_the_provider(features: list[Feature], provider: Minor) -> Iterator[Finding]:
+    for feature in features:
+        if feature.since > provider:
+            text = (
+                f"{feature.name} needs Talos {label(feature.since)}, but the bootstrap provider is built on "
+                f"{label(provider)}, so a new machine gets no configuration; upgrade the provider first, or remove it"
+            )
+            yield in_patch(feature.patch, feature.at, text)
 
 
 def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
     """The Talos that is installed knows every document that the patches add."""
-    image = installer(rendering) if rendering.exact else None
-    tag = _OFFICIAL_INSTALLER.fullmatch(image.text()) if image else None
-    if not (tag and (version := minor(tag[1]))):
+    tag = _official_installer_tag(rendering)
+    version = minor(tag)
+    if version is None or not rendering.exact:
         return
     generated = rendering.steps[0].before  # those are a matter of talosVersion, which has a rule of its own
     for (kind, name), document in rendering.documents.items():
-        if (since := NEW_KINDS.get(kind, version)) > version and (kind, name) not in generated:
-            text = f"{kind} needs Talos {label(since)}, but the installer is of {tag[1]}; upgrade it, or remove that"
+        since = NEW_KINDS.get(kind)
+        if since and since > version and (kind, name) not in generated:
+            text = f"{kind} needs Talos {label(since)}, but the installer is of {tag}; upgrade it, or remove that"
             yield on_metal(successor, about(successor, rendering, document, text))
 
 
-def needs(patch: Patch) -> Iterator[tuple[Minor, str, Node]]:
-    """Yield each kind and key of the patch that is new in some Talos version, with that version."""
+def _official_installer_tag(rendering: Rendering) -> str:
+    """Return the installer's tag up to the minor version. It is empty unless the image is one of Talos' own."""
+    image = installer(rendering)
+    match = _OFFICIAL_INSTALLER.fullmatch(image.text()) if image else None
+    return match[1] if match else ""
+
+
+def new_features(patch: Patch) -> Iterator[Feature]:
     for document in patch.documents:
-        if (kind := document.text("kind")) in NEW_KINDS:
-            yield NEW_KINDS[kind], kind, document
+        kind = document.text("kind")
+        if kind in NEW_KINDS:
+            yield Feature(kind, NEW_KINDS[kind], patch, document)
         for path, since in NEW_KEYS.items():
             if node := document.at(*path):
-                yield since, ".".join(path), node
+                yield Feature(".".join(path), since, patch, node)

@@ -9,25 +9,18 @@ TESTED: Minor = (1, 13)
 HOSTNAME_DOCUMENT: Minor = (1, 12)
 """The first talosVersion that generates a HostnameConfig and `grubUseUKICmdline: true`."""
 
-FIELDS = {
-    "machine": frozenset(
-        {
-            *("type", "token", "ca", "acceptedCAs", "certSANs", "controlPlane", "kubelet", "pods", "network", "disks"),
-            *("install", "files", "env", "time", "sysctls", "sysfs", "registries", "systemDiskEncryption", "features"),
-            *("udev", "logging", "kernel", "seccompProfiles", "baseRuntimeSpecOverrides", "nodeLabels"),
-            *("nodeAnnotations", "nodeTaints"),
-        }
-    ),
-    "cluster": frozenset(
-        {
-            *("id", "secret", "controlPlane", "clusterName", "network", "token", "aescbcEncryptionSecret"),
-            *("secretboxEncryptionSecret", "ca", "acceptedCAs", "aggregatorCA", "serviceAccount", "apiServer"),
-            *("controllerManager", "proxy", "scheduler", "discovery", "etcd", "coreDNS", "externalCloudProvider"),
-            *("extraManifests", "extraManifestHeaders", "inlineManifests", "adminKubeconfig"),
-            *("allowSchedulingOnMasters", "allowSchedulingOnControlPlanes"),
-        }
-    ),
-}
+_MACHINE_FIELDS = (
+    "type token ca acceptedCAs certSANs controlPlane kubelet pods network disks install files env time sysctls sysfs "
+    "registries systemDiskEncryption features udev logging kernel seccompProfiles baseRuntimeSpecOverrides nodeLabels "
+    "nodeAnnotations nodeTaints"
+)
+_CLUSTER_FIELDS = (
+    "id secret controlPlane clusterName network token aescbcEncryptionSecret secretboxEncryptionSecret ca acceptedCAs "
+    "aggregatorCA serviceAccount apiServer controllerManager proxy scheduler discovery etcd coreDNS "
+    "externalCloudProvider extraManifests extraManifestHeaders inlineManifests adminKubeconfig "
+    "allowSchedulingOnMasters allowSchedulingOnControlPlanes"
+)
+FIELDS = {"machine": frozenset(_MACHINE_FIELDS.split()), "cluster": frozenset(_CLUSTER_FIELDS.split())}
 """The fields that Talos allows in the `machine` and `cluster` sections of its main config document.
 
 Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file.
@@ -83,8 +76,8 @@ _PROVIDER = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
 
 def built_on(image: str) -> Minor | None:
     """Return the Talos version that an image of the bootstrap provider is built on; None for any other image."""
-    found = _PROVIDER.fullmatch(image)
-    return _PROVIDERS.get(found[1]) if found else None
+    match = _PROVIDER.fullmatch(image)
+    return _PROVIDERS.get(match[1]) if match else None
 
 
 def label(version: Minor) -> str:

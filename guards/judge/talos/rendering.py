@@ -1,5 +1,6 @@
-"""The Talos configuration that a new machine gets: what the bootstrap provider generates, the pool's patches, then
-those of Sidero's ServerClass and Server.
+"""The Talos configuration that a new machine gets.
+
+The bootstrap provider generates it and applies the pool's patches. Sidero adds those of the ServerClass and the Server.
 
 Sources: reconcileGenerate and genConfigs of the bootstrap provider, and the metadata server of Sidero Metal.
 """
@@ -16,7 +17,10 @@ from guards.shared.located import Node, written
 from guards.talos.talosctl import Unavailable
 from guards.talos.versions import Minor, minor
 
-DATA, HOSTNAME, NETWORK = "data", "hostname.source", "the Cluster's clusterNetwork"
+# The names of the settings that are treated as patches.
+DATA = "data"
+HOSTNAME = "hostname.source"
+NETWORK = "the Cluster's clusterNetwork"
 PATCH_LISTS = ("configPatches", "strategicPatches")
 
 
@@ -67,7 +71,7 @@ class Rendering:
 
     @property
     def patches(self) -> list[Patch]:
-        return [each.patch for each in self.steps]
+        return [step.patch for step in self.steps]
 
     def author(self, node: Node) -> Patch | None:
         """Return the patch that gave the configuration this value; None for a generated value."""
@@ -81,9 +85,13 @@ class Rendering:
         return replace(self, documents=self.steps[count].before, steps=self.steps[:count])
 
     def with_patches(self, patches: Iterator[Patch]) -> "Rendering":
-        steps, documents, exact = list(self.steps), self.documents, self.exact
+        steps = list(self.steps)
+        documents = self.documents
+        exact = self.exact
         for patch in patches:
-            before, exact = documents, exact and patch.unreadable is None
+            before = documents
+            if patch.unreadable is not None:
+                exact = False
             try:
                 for document in patch.documents:
                     documents = patched(documents, document)
@@ -95,28 +103,32 @@ class Rendering:
 
 def rendered(successor: Successor) -> Rendering:
     """Return the configuration, without the patches of any Server but `successor.server`."""
-    return successor.once(_rendered)
+    return successor.once(_render)
 
 
 def on_servers(successor: Successor) -> list[Rendering]:
     """Return the configuration for each Server that is at hand."""
-    return successor.once(_on_servers)
+    return successor.once(_render_on_servers)
 
 
-def _rendered(successor: Successor) -> Rendering:
+def _render(successor: Successor) -> Rendering:
     config = successor.talos
     contract = _contract(successor, config) if config and is_generated(config) else None
-    found = Rendering(contract, _generated(contract))
+    rendering = Rendering(contract, _generated_documents(contract))
     if config:
-        found = found.with_patches(_of_the_provider(successor, config, contract))
+        rendering = rendering.with_patches(_provider_patches(successor, config, contract))
     for part in filter(None, (successor.server_class, successor.server)):
-        found = found.with_patches(_listed(successor, part))
-    return found
+        rendering = rendering.with_patches(_patches_of(successor, part))
+    return rendering
 
 
-def _on_servers(successor: Successor) -> list[Rendering]:
+def _render_on_servers(successor: Successor) -> list[Rendering]:
     base = rendered(successor)
-    return [replace(base.with_patches(_listed(successor, each)), server=each) for each in successor.servers or ()]
+    renderings = []
+    for server in successor.servers or ():
+        rendering = base.with_patches(_patches_of(successor, server))
+        renderings.append(replace(rendering, server=server))
+    return renderings
 
 
 def is_generated(config: Part) -> bool:
@@ -132,20 +144,23 @@ def _contract(successor: Successor, config: Part) -> Minor | None:
 
     If the provider is not at hand, talosctl stands in for it, and then the tested provider.
     """
-    wanted, provider = declared(successor), successor.provider_talos
+    wanted = declared(successor)
+    provider = successor.provider_talos
     if wanted:
         return min(wanted, provider or wanted)
     if config.spec.text("talosVersion"):  # malformed, or yet to be filled in
         return None
-    if provider or successor.means.talosctl is None:
-        return provider or (TESTED if successor.means.assumes_provider else None)
+    if provider:
+        return provider
+    if successor.means.talosctl is None:
+        return TESTED if successor.means.assumes_provider else None
     try:
         return minor(successor.means.talosctl().version)
     except Unavailable:
         return None
 
 
-def _generated(contract: Minor | None) -> Documents:
+def _generated_documents(contract: Minor | None) -> Documents:
     if contract is None:
         return {}
     if contract < HOSTNAME_DOCUMENT:
@@ -155,42 +170,52 @@ def _generated(contract: Minor | None) -> Documents:
     return {MAIN: written(main, NOWHERE), ("HostnameConfig", ""): written({"auto": "stable"}, NOWHERE)}
 
 
-def _of_the_provider(successor: Successor, config: Part, contract: Minor | None) -> Iterator[Patch]:
-    def implied(name: str, at: Node, content: dict[str, Any]) -> Patch:
-        return Patch(config, name, at, json.dumps(content), (written(content, at.place),))
+def _provider_patches(successor: Successor, config: Part, contract: Minor | None) -> Iterator[Patch]:
+    """Yield the pool's patches and what the provider sets itself, in the order in which it applies them."""
+    if is_generated(config):
+        if subnets := _subnets(successor):
+            yield _implied_patch(config, NETWORK, config.spec, {"cluster": {"network": subnets}})
+    elif data := config.spec.at(DATA):
+        yield _parse_patch(successor, config, DATA, data)
 
-    source = config.spec.at("hostname", "source") if contract and config.spec.text("hostname", "source") else None
-    # The provider decides this by the text of talosVersion, not by what it generates.
-    as_document = min(declared(successor) or (0, 0), contract or (0, 0)) >= HOSTNAME_DOCUMENT
-    if not is_generated(config):
-        yield from (_parsed(successor, config, DATA, data) for data in filter(None, [config.spec.at(DATA)]))
-    elif subnets := _subnets(successor):
-        yield implied(NETWORK, config.spec, {"cluster": {"network": subnets}})
-    if source and not as_document:
-        yield implied(HOSTNAME, source, {"machine": {"network": {"hostname": "machine"}}})
-    yield from _listed(successor, config)
-    if source and as_document:
+    source = config.spec.at("hostname", "source")
+    if contract is None or source is None or not source.text():
+        yield from _patches_of(successor, config)
+    elif declared(successor) and contract >= HOSTNAME_DOCUMENT:
+        # The provider decides this by the text of talosVersion, not by what it generates.
+        yield from _patches_of(successor, config)
         document = {"apiVersion": "v1alpha1", "kind": "HostnameConfig", "auto": "off", "hostname": "machine"}
-        yield implied(HOSTNAME, source, document)
+        yield _implied_patch(config, HOSTNAME, source, document)
+    else:
+        yield _implied_patch(config, HOSTNAME, source, {"machine": {"network": {"hostname": "machine"}}})
+        yield from _patches_of(successor, config)
+
+
+def _implied_patch(config: Part, name: str, at: Node, content: dict[str, Any]) -> Patch:
+    return Patch(config, name, at, json.dumps(content), (written(content, at.place),))
 
 
 def _subnets(successor: Successor) -> dict[str, list[str]]:
-    network = successor.network or Node({}, NOWHERE)
-    blocks = {f"{name}Subnets": network.items(f"{name}s", "cidrBlocks") for name in ("pod", "service")}
-    return {field: [each.text() for each in found] for field, found in blocks.items() if found}
+    if successor.network is None:
+        return {}
+    subnets = {}
+    for talos_field, cluster_field in (("podSubnets", "pods"), ("serviceSubnets", "services")):
+        if blocks := successor.network.items(cluster_field, "cidrBlocks"):
+            subnets[talos_field] = [block.text() for block in blocks]
+    return subnets
 
 
-def _listed(successor: Successor, part: Part) -> Iterator[Patch]:
+def _patches_of(successor: Successor, part: Part) -> Iterator[Patch]:
     for index, entry in enumerate(part.spec.items("configPatches")):
         # The API server drops a null value, and the controllers send null for an absent one.
         operation = Node({"value": Node(None, entry.place), **entry.entries()}, entry.place)
         text = json.dumps([operation.plain()], ensure_ascii=False)
         yield Patch(part, f"configPatches[{index}]", entry, text, (Node([operation], entry.place),))
     for index, entry in enumerate(part.spec.items("strategicPatches")):
-        yield _parsed(successor, part, f"strategicPatches[{index}]", entry)
+        yield _parse_patch(successor, part, f"strategicPatches[{index}]", entry)
 
 
-def _parsed(successor: Successor, part: Part, name: str, entry: Node) -> Patch:
+def _parse_patch(successor: Successor, part: Part, name: str, entry: Node) -> Patch:
     try:
         if not isinstance(entry.value, str):
             raise NotYaml("must be a string; start it with `|`", entry.place)
@@ -200,9 +225,10 @@ def _parsed(successor: Successor, part: Part, name: str, entry: Node) -> Patch:
 
 
 def _contains(documents: Documents, wanted: Node) -> bool:
-    left = list(documents.values())
-    while left:
-        if (node := left.pop()) is wanted:
+    pending = list(documents.values())
+    while pending:
+        node = pending.pop()
+        if node is wanted:
             return True
-        left += (*node.entries().values(), *node.items())
+        pending += (*node.entries().values(), *node.items())
     return False

@@ -41,11 +41,11 @@ def about(successor: Successor, rendering: Rendering, at: Node, text: str, level
     return report(level, config, config.spec, text)
 
 
-def on_metal(successor: Successor, found: Finding) -> Finding:
+def on_metal(successor: Successor, finding: Finding) -> Finding:
     """Return a finding that holds only in Talos' metal mode: a warning, unless the pool is known to use it."""
-    if is_metal(successor) or found.level is not Level.ERROR:
-        return found
-    return replace(found, level=Level.WARNING, text=f"if the machines run Talos for bare metal, {found.text}")
+    if is_metal(successor) or finding.level is not Level.ERROR:
+        return finding
+    return replace(finding, level=Level.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
 
 
 def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
@@ -56,17 +56,20 @@ def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
 
     @wraps(check)
     def rule(successor: Successor) -> Iterator[Finding]:
-        base, servers = rendered(successor), on_servers(successor)
-        common = {each.identity: each for each in check(successor, base)}
-        found = {} if any(each.server and each.server.certain for each in servers) else dict(common)
-        for rendering in servers:
-            assert rendering.server
-            for each in check(successor, rendering) if rendering.steps[len(base.steps) :] else common.values():
-                own = each
-                if each.of is not rendering.server and each.identity not in common:
-                    text = f"with its patches, {each.of}: {each.text}"
-                    own = report(each.level, rendering.server, rendering.server.spec, text)
-                found.setdefault(own.identity, own)
-        return iter(found.values())
+        base = rendered(successor)
+        common = {finding.identity: finding for finding in check(successor, base)}
+        has_known_server = any(server.certain for server in successor.servers or ())
+        findings = {} if has_known_server else dict(common)
+        for rendering in on_servers(successor):
+            server = rendering.server
+            assert server
+            has_patches = len(rendering.steps) > len(base.steps)
+            of_server = check(successor, rendering) if has_patches else common.values()
+            for finding in of_server:
+                if finding.of is not server and finding.identity not in common:  # the Server's patches cause it
+                    text = f"with its patches, {finding.of}: {finding.text}"
+                    finding = report(finding.level, server, server.spec, text)
+                findings.setdefault(finding.identity, finding)
+        return iter(findings.values())
 
     return rule

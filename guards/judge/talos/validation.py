@@ -10,20 +10,20 @@ from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.placeholders import blanked, certain_rejection
-from guards.judge.talos.readers import needs
+from guards.judge.talos.readers import new_features
 from guards.judge.talos.releases import TESTED, label
 from guards.judge.talos.rendering import DATA, NETWORK, Patch, Rendering, declared, is_generated, on_servers
 from guards.judge.talos.reporting import is_metal, report
 from guards.talos.causes import FAILED_TEST, WITHHELD, WRONG_TYPE, cause
 from guards.talos.talosctl import SWITCH, Base, Talosctl, Unavailable
-from guards.talos.versions import minor
+from guards.talos.versions import Minor, minor
 
 MOST_SERVERS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
 _INSTALLER = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
 _SUBNET = re.compile(r"/cluster/network/(pod|service)Subnets/")
-_CHOOSE = f"preconditions.talosctl.tag in runs, otherwise {SWITCH}"
+_SETTING = f"preconditions.talosctl.tag in runs, otherwise {SWITCH}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
         return
     if rendering.contract is None and is_generated(config) and config.spec.text("talosVersion"):
         return  # that version is unusable, so what the provider would generate is unknown
-    if reason := _not_asked(successor, config, rendering):
+    if reason := _reason_to_skip(successor, config, rendering):
         if any(not patch.is_implied for patch in rendering.patches):
             yield Finding(Level.NOT_CHECKED, config, config.spec, reason)
         return
@@ -60,7 +60,7 @@ def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
         text = "the values in Talos patches that are placeholders or encrypted"
         yield Finding(Level.NOT_CHECKED, config, config.spec, text)
     try:
-        verdict = _cached(successor, base, written, blank)
+        verdict = _cached_verdict(successor, base, written, blank)
     except Unavailable as error:
         yield Finding(Level.UNKNOWN, config, config.spec, str(error))
         return
@@ -102,67 +102,84 @@ def _newer_than_the_provider(
     for patch in patches:
         if patch.of is config and any(document.text("kind") for document in patch.documents):
             text = f"keys of Talos documents that are newer than the bootstrap provider; use talosctl {label(provider)}"
-            yield Finding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_CHOOSE})")
+            yield Finding(Level.NOT_CHECKED, config, config.spec, f"{text} ({_SETTING})")
             return
 
 
-def _not_asked(successor: Successor, config: Part, rendering: Rendering) -> str:
+def _reason_to_skip(successor: Successor, config: Part, rendering: Rendering) -> str:
     if successor.means.talosctl is None:
         return "the nested keys and the values of Talos patches, which need talosctl"
     if not config.certain or config is successor.pool:
         return "talosctl's verdict on a Talos template that a ClusterClass may patch, or that no pool uses"
-    if (own := _server_patches(rendering)) and own not in successor.once(_first_servers):
+    server_patches = _server_patches(rendering)
+    if server_patches and server_patches not in successor.once(_first_patch_sets):
         return f"talosctl's verdict on more than {MOST_SERVERS} different sets of Server patches"
     return ""
 
 
 def _server_patches(rendering: Rendering) -> tuple[str, ...]:
-    return tuple(each.text for each in rendering.patches if each.of is rendering.server)
+    return tuple(patch.text for patch in rendering.patches if patch.of is rendering.server)
 
 
-def _first_servers(successor: Successor) -> list[tuple[str, ...]]:
-    return list(dict.fromkeys(filter(None, map(_server_patches, on_servers(successor)))))[:MOST_SERVERS]
+def _first_patch_sets(successor: Successor) -> list[tuple[str, ...]]:
+    distinct = dict.fromkeys(_server_patches(rendering) for rendering in on_servers(successor))
+    return [patches for patches in distinct if patches][:MOST_SERVERS]
 
 
-def _cached(successor: Successor, base: Base, written: Sequence[str], blank: Sequence[str]) -> _Verdict:
+def _cached_verdict(successor: Successor, base: Base, written: Sequence[str], blank: Sequence[str]) -> _Verdict:
     content = json.dumps([repr(base), written, blank])
-    kept, key = successor.means.kept, ("talosctl", sha256(content.encode()).digest())
-    if key not in kept:
+    cache = successor.means.kept
+    key = ("talosctl", sha256(content.encode()).digest())
+    if key not in cache:
         assert successor.means.talosctl
-        kept[key] = _asked(successor.means.talosctl(), base, written, blank)
-    verdict: _Verdict = kept[key]
+        cache[key] = _ask_talosctl(successor.means.talosctl(), base, written, blank)
+    verdict: _Verdict = cache[key]
     return verdict
 
 
-def _asked(talosctl: Talosctl, base: Base, written: Sequence[str], blank: Sequence[str]) -> _Verdict:
-    if (rejection := certain_rejection(talosctl, base, written, blank)) is None:
+def _ask_talosctl(talosctl: Talosctl, base: Base, written: Sequence[str], blank: Sequence[str]) -> _Verdict:
+    rejection = certain_rejection(talosctl, base, written, blank)
+    if rejection is None:
         return _Verdict(talosctl.version)
     why = cause(rejection.message, talosctl.knows, written)
     return _Verdict(talosctl.version, rejection.patch, why, rejection.may_be_newer)
 
 
 def _finding(successor: Successor, rendering: Rendering, patch: Patch, verdict: _Verdict) -> Finding:
-    said, own = f"talosctl {verdict.program} rejects {patch.name}: {verdict.cause}", minor(verdict.program) or (0, 0)
+    rejection = f"talosctl {verdict.program} rejects {patch.name}: {verdict.cause}"
+    talosctl_version = minor(verdict.program) or (0, 0)
     if verdict.cause == FAILED_TEST or (successor.network is None and _SUBNET.search(patch.text)):
-        text = f"{said}, but it may pass with the values that the provider generates"
+        text = f"{rejection}, but it may pass with the values that the provider generates"
         return Finding(Level.NOT_CHECKED, patch.of, patch.at, text)
-    # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
-    installers = [minor(tag) for each in rendering.patches for tag in _INSTALLER.findall(each.text)]
-    needed = () if installers else (since for since, _, _ in needs(patch))
-    newest = max(filter(None, (own, declared(successor), *installers, *needed)))
-    if patch.of is successor.talos and patch.documents and not patch.is_json6902:
-        newest = min(newest, successor.provider_talos or newest)
-    if verdict.may_be_newer and newest > own:
-        text = f"{said}, but the machines run a newer Talos; correct it in git, or use their talosctl ({_CHOOSE})"
+    if verdict.may_be_newer and _newest_reader(successor, rendering, patch) > talosctl_version:
+        text = f"{rejection}, but the machines run a newer Talos; correct it in git, or use their talosctl ({_SETTING})"
         return Finding(Level.UNKNOWN, patch.of, patch.at, text)
-    text = f"{said}; a new machine would not start, so correct it in git"
+    text = f"{rejection}; a new machine would not start, so correct it in git"
     if verdict.may_be_newer:
-        text += f", or use a newer talosctl if that knows it ({_CHOOSE})"
+        text += f", or use a newer talosctl if that knows it ({_SETTING})"
     elif verdict.cause.startswith(WITHHELD) or WRONG_TYPE in verdict.cause:
         kind = "controlplane" if successor.is_control_plane else "worker"
+        contract = label(rendering.contract or talosctl_version)
         text += (
             f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
-            f"config test https://test:6443 --talos-version {label(rendering.contract or own)} -t {kind} -o test.yaml "
+            f"config test https://test:6443 --talos-version {contract} -t {kind} -o test.yaml "
             "--config-patch @patch.yaml && talosctl validate -m metal -c test.yaml`"
         )
     return report(Level.ERROR, patch.of, patch.at, text)
+
+
+def _newest_reader(successor: Successor, rendering: Rendering, patch: Patch) -> Minor:
+    """Return the newest Talos version whose keys the patch may use, or (0, 0) if nothing indicates one."""
+    # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
+    versions = []
+    for other in rendering.patches:
+        versions += [minor(tag) for tag in _INSTALLER.findall(other.text)]
+    if not versions:
+        versions = [feature.since for feature in new_features(patch)]
+    versions.append(declared(successor))
+    newest = max((version for version in versions if version), default=(0, 0))
+
+    is_parsed_by_provider = patch.of is successor.talos and patch.documents and not patch.is_json6902
+    if is_parsed_by_provider and successor.provider_talos:
+        return min(newest, successor.provider_talos)
+    return newest

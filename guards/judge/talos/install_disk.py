@@ -1,0 +1,77 @@
+"""The rule that a server which boots from the network has a disk to install Talos on."""
+
+from collections.abc import Iterator
+
+from guards.judge.findings import Finding, Level
+from guards.judge.successor import Part, Successor
+from guards.judge.talos.merging import MAIN, Documents
+from guards.judge.talos.releases import TESTED
+from guards.judge.talos.rendering import (
+    Rendering,
+    on_servers,
+    rendered,
+)
+from guards.judge.talos.reporting import SIDERO_TEMPLATE, report
+
+_NO_DISK = "no patch sets machine.install.disk or diskSelector"
+
+
+def no_install_disk(successor: Successor) -> Iterator[Finding]:
+    """A server that boots from the network is told where to install Talos. The provider generates no disk."""
+    config = successor.talos
+    template = successor.infrastructure
+    base = rendered(successor)
+    if config is None or not base.exact:
+        return
+    if (base.contract or TESTED) > TESTED:  # a newer Talos may take its disk from another setting
+        return
+    is_pinned = bool(template and template.spec.text("serverRef", "name"))
+    has_servers = template is None or is_pinned or template.spec.at("serverClassRef")
+    if successor.infrastructure_kind == SIDERO_TEMPLATE and has_servers:
+        yield from _no_disk_on_servers(successor, config, base, is_pinned=is_pinned)
+    elif not _has_disk(base.documents) and _drops_the_disk(base):
+        # It is only a warning, because a machine that boots from a disk image installs nothing.
+        text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
+        yield Finding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
+
+
+def _no_disk_on_servers(successor: Successor, config: Part, base: Rendering, *, is_pinned: bool) -> Iterator[Finding]:
+    """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too."""
+    known_servers = 0
+    without_disk = []
+    for rendering in on_servers(successor):
+        if not rendering.server or not rendering.server.certain:
+            continue
+        known_servers += 1
+        if rendering.exact and not _has_disk(rendering.documents):
+            without_disk.append(rendering.server)
+
+    has_all_patches = known_servers > 0 and config.certain and (is_pinned or successor.server_class)
+    if not has_all_patches:
+        if not _has_disk(base.documents):
+            text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
+            yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
+        return
+    fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
+    if len(without_disk) == known_servers:  # one error for the pool replaces one for every Server
+        yield report(Level.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
+        return
+    for server in without_disk:
+        yield report(Level.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
+
+
+def _has_disk(documents: Documents) -> bool:
+    if ("UnattendedInstallConfig", "") in documents:
+        return True
+    install = documents[MAIN].at("machine", "install") if MAIN in documents else None
+    return bool(install and (install.text("disk") or install.at("diskSelector")))
+
+
+def _drops_the_disk(rendering: Rendering) -> bool:
+    """Return whether a patch replaces machine.install, or whether a disk was set before some patch."""
+    for patch in rendering.patches:
+        for document in patch.documents:
+            for operation in document.items():
+                if operation.text("path") == "/machine/install" and operation.text("op") != "test":
+                    return True
+    return any(_has_disk(step.before) for step in rendering.steps)
