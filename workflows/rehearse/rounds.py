@@ -10,7 +10,6 @@ from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from io import StringIO
 from itertools import count
 from typing import TypeVar, cast
 
@@ -18,7 +17,6 @@ from guards.kube.access import Kind
 from guards.kube.errors import NotFound
 from guards.kube.lease.annotations import PROGRESS
 from guards.kube.ports import Clock, ManagementCluster, Object
-from guards.output.journal import Journal
 from guards.parameters import Parameters, RoundParameters
 from guards.runner.rounds import run_round
 from guards.shared.hooks import Phase, decode_call
@@ -26,6 +24,7 @@ from guards.shared.naming import lease_name
 from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
 from guards.simulator.simulation import Simulation
 from guards.simulator.stored import Stored
+from workflows.rehearse.journals import Outputs
 
 T = TypeVar("T")
 Process = Generator[float, None, T]
@@ -37,17 +36,6 @@ _HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), St
 def node_parameters(values: Mapping[str, str]) -> Object:
     """Return the values as the `inputs` or `outputs` of an Argo node."""
     return {"parameters": [{"name": name, "value": value} for name, value in values.items()]}
-
-
-class Outputs(Journal):
-    """A journal that keeps a pod's output parameters, and prints nothing."""
-
-    def __init__(self) -> None:
-        super().__init__(StringIO())
-        self.values: dict[str, str] = {}
-
-    def outputs(self, values: Mapping[str, str]) -> None:
-        self.values.update(values)
 
 
 class _StillWaiting(BaseException):

@@ -1,34 +1,35 @@
 """A simulated Workflow: the production steps in the WorkflowTemplate's order, for `rehearse` and `simulate`."""
 
+import math
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import partial
 from typing import Self
 
 from guards.checks.monitor import Monitor
 from guards.checks.outcome import Outcome, State
-from guards.core.history import Event
 from guards.core.readings import INTERVAL
-from guards.core.verdict import Decision, Finding, Result
+from guards.core.verdict import Decision, Result, Wait
 from guards.exits import Exit
 from guards.kube.argo.suspensions import node_for
 from guards.kube.argo.workflow import with_after_rollout
 from guards.kube.ports import Object
-from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import SCOPES, Parameters
 from guards.shared import sentences
 from guards.shared.canary import parse_canary
 from guards.shared.check_specs import Check, decode
 from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import CONCLUDE
-from guards.shared.suspension import CONTINUE
-from guards.shared.text import printable
+from guards.shared.suspension import APPROVAL, CONTINUE, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING
 from guards.simulator.stored import Stored
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
 from guards.workloads.monitor import WorkloadMonitor, sessions_of
+from workflows.rehearse.journals import Outputs, Transcript
 from workflows.rehearse.rehearsal import Line
-from workflows.rehearse.rounds import Outputs, Process, Rounds, node_parameters
+from workflows.rehearse.rounds import Process, Rounds, node_parameters
 from workflows.rehearse.surroundings import Surroundings
 
 MARGIN = timedelta(minutes=30)
@@ -48,24 +49,8 @@ class _SharedNodes(dict[str, Object]):
         return self
 
 
-class _Transcript(Journal):
-    """A journal that records a step's log lines instead of printing them."""
-
-    def __init__(self, start: datetime, lines: list[Line], step: str) -> None:
-        super().__init__()
-        self.lines, self.step, self.start = lines, step, start
-
-    @property
-    def latest_findings(self) -> list[Finding]:
-        return [line for line in self._last if isinstance(line, Finding)]
-
-    def _emit(self, now: datetime, text: str, event: Event | None) -> None:
-        elapsed = int((now - self.start).total_seconds())
-        self.lines.append(Line(at=now, elapsed=elapsed, step=self.step, text=printable(text, LINE_LIMIT), event=event))
-
-
 class Workflow(Rounds):
-    """One run. While it is suspended, only the cluster's time passes: the `wait` step would poll for days."""
+    """One run, with Argo's part in it: the order of the steps, and a node for each."""
 
     latency = 1.0
 
@@ -78,7 +63,7 @@ class Workflow(Rounds):
         """Whether the run would wait forever."""
         self._surroundings = surroundings
         self._root = {"name": parameters.workflow_name, "id": ""}
-        self._journal = _Transcript(self.cluster.now(), self.lines, "")
+        self._journal = Transcript(self.cluster.now(), self.lines, "")
         self._talos = SimulatedTalos(self.cluster) if self.cluster.remediator else None
         self._idle_suspensions = 0
 
@@ -120,12 +105,14 @@ class Workflow(Rounds):
         return self._step(self._node(parent, "preflight", "Pod", "preflight"))
 
     def _scope(self, scope: str, place: int) -> Result:
-        """Roll out the control plane or the workers. Each suspension is followed by another preflight."""
+        """Roll out the control plane or the workers. Each wait is followed by another preflight."""
         group = self._node(self._root, scope, "Steps", f"roll-{scope}", place)
         result = self._supervise(group, scope)
         while result.suspension:
-            self._suspend(result)
-            group = self._node(group, CONTINUE, "Steps", f"roll-{scope}", 2)
+            ending = self._wait(group, result.suspension, result.resume_in)
+            if ending and not _goes_on(ending):
+                return ending
+            group = self._node(group, CONTINUE, "Steps", f"roll-{scope}", 3)
             result = self._preflight(group)
             if _goes_on(result):
                 result = self._supervise(group, scope)
@@ -147,7 +134,7 @@ class Workflow(Rounds):
     def _step(self, pod: Object) -> Result:
         """Run one step with its own log and its own history of checks, as in a pod."""
         verb = pod["templateName"]
-        self._journal = _Transcript(self._journal.start, self.lines, verb)
+        self._journal = Transcript(self._journal.start, self.lines, verb)
         evaluators = {check: partial(self._outcome, check) for check in decode(self.parameters.checks)}
         monitor = Monitor(evaluators, self.cluster, self.cluster.resync)
         self._evaluate(monitor, pod)
@@ -158,9 +145,13 @@ class Workflow(Rounds):
             self._read_workloads(workloads, pod)
             environment = replace(environment, workloads=workloads)
         result = run_step(verb, environment, self.parameters)
-        outputs = node_parameters({"summary": result.sentence, "decision": str(result.decision or "")})
+        outputs = {"summary": result.sentence, "decision": str(result.decision or "")}
+        if result.suspension:
+            outputs[SUSPEND] = str(result.resume_in or INDEFINITE)
+        if self._journal.released:
+            outputs[RELEASED] = self._journal.released
         message = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
-        self._end(pod, result.exit == Exit.DONE, outputs=outputs, message=message)
+        self._end(pod, result.exit == Exit.DONE, outputs=node_parameters(outputs), message=message)
         return result
 
     def _evaluate(self, monitor: Monitor, pod: Object) -> None:
@@ -178,15 +169,76 @@ class Workflow(Rounds):
         seen = self._surroundings.why_failing(check)
         return Outcome(State.FAILING, seen) if seen else Outcome(State.PASSING, "simulated")
 
-    def _suspend(self, result: Result) -> None:
-        assert result.suspension
-        duration = result.resume_in if result.suspension.until else self._surroundings.approves_after
+    def _wait(self, parent: Object, wait: Wait, resume_in: timedelta | None) -> Result | None:
+        """Wait for a window or an approval. Return the result of the `wait` step, if that has ended the wait.
+
+        That step would poll for days, so it starts only once a machine is down. Until then it has nothing to decide.
+        """
         self._idle_suspensions += 1
-        if duration is None or self._idle_suspensions > IDLE_SUSPENSIONS:
-            raise _Held(result.suspension.finding)
-        self.cluster.advance(max(duration.total_seconds(), 0))
-        self.nodes[str(len(self.nodes))] = node_for(result.suspension, self.parameters.workflow_uid, "Succeeded")
-        self._log("suspended", "the wait has ended" if result.suspension.until else "a person approves (simulated)")
+        if self._idle_suspensions > IDLE_SUSPENSIONS:
+            raise _Held(wait.finding)
+        duration = resume_in if wait.until else self._surroundings.approves_after
+        ends_at = math.inf if duration is None else self.cluster.engine.seconds + duration.total_seconds()
+        group = self._node(parent, WAIT, "Steps", WAITING, 2)
+        approval = None if wait.until else self._request_approval(group, wait, ends_at)
+
+        # If nobody approves, only a fault can still change something.
+        self._skip_to(self._surroundings.last_change() if duration is None else ends_at, self._has_machine_down)
+        result = None
+        if self._has_machine_down():
+            result = self._watch_until(group, ends_at)
+        elif duration is None:
+            raise _Held(wait.finding)
+        elif wait.until:
+            self._log("suspended", "the wait has ended")
+
+        if approval:
+            self._end(approval, True)  # if the step has released it, this approves nothing
+        self._end(group, True)
+        return result
+
+    def _request_approval(self, group: Object, wait: Wait, approved_at: float) -> Object:
+        """Add the Suspend node of an approval, and have a person resume it at the given simulated second."""
+        node = self._node(group, APPROVAL, "Suspend", APPROVAL)
+        node.update(node_for(wait, self.parameters.workflow_uid, "Running"))
+        node["inputs"]["parameters"].append({"name": "id", "value": node["id"]})  # the `wait` step releases it by this
+
+        def approve() -> None:
+            if node["phase"] == "Running":
+                self._end(node, True)
+                self._log("suspended", "a person approves (simulated)")
+
+        self.cluster.at(approved_at, approve)
+        return node
+
+    def _watch_until(self, group: Object, ends_at: float) -> Result | None:
+        """Run the `wait` step. If all its timers expire without a decision, skip to the end of the wait."""
+        if ends_at == math.inf:
+            return self._watch(group)
+        with suppress(_Held):
+            return self._watch(group)
+        self._skip_to(ends_at)
+        try:
+            return self._watch(group)
+        except _Held as hold:
+            if any(finding.rule == "window" for finding in hold.args):
+                return None  # the window has passed unused, and the supervising step finds the next one
+            raise
+
+    def _watch(self, group: Object) -> Result:
+        pod = self._node(group, "watch", "Pod", WAIT)
+        self._look_for_hold(pod, self._machine_states(), self.cluster.engine.seconds)
+        try:
+            return self._step(pod)
+        except _Held:
+            self._end(pod, True)  # stops the evaluation of its checks
+            raise
+
+    def _skip_to(self, second: float, unless: Callable[[], bool] = lambda: False) -> None:
+        self.cluster.advance(max(second - self.cluster.engine.seconds, 0), unless)
+
+    def _has_machine_down(self) -> bool:
+        return not all(machine.serving for machine in self.cluster.machines())
 
     def _look_for_hold(self, pod: Object, before: list[tuple[str, bool]], since: float) -> None:
         """Raise _Held once no machine has changed for longer than all timers of the run together."""
@@ -228,7 +280,7 @@ class Workflow(Rounds):
         return None
 
     def _log(self, step: str, text: str) -> None:
-        _Transcript(self._journal.start, self.lines, step).line(self.cluster.now(), text)
+        Transcript(self._journal.start, self.lines, step).line(self.cluster.now(), text)
 
 
 def _goes_on(result: Result) -> bool:

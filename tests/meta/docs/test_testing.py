@@ -8,6 +8,15 @@ import pytest
 
 pytestmark = pytest.mark.thorough
 ROOT = Path(__file__).parents[3]
+HOOKS = """
+from hera.workflows import SecretEnv, script
+
+@script(env=[SecretEnv(name="TOKEN", secret_name="shop", secret_key="token")])
+def smoke_test(successor):
+    import os
+
+    assert os.environ["TOKEN"] == "test"
+"""
 
 
 def run_tests(names: dict) -> None:
@@ -21,6 +30,7 @@ def test_tests_of_the_page_pass_with_its_config(tmp_path, monkeypatch):
     page, names = (ROOT / "docs/testing.md").read_text(), {}
     (tmp_path / "rollout.yaml").write_text(re.search(r"```yaml\n(.*?)```", page, re.DOTALL)[1])
     monkeypatch.chdir(tmp_path)
+    Path("hooks.py").write_text(HOOKS)
     exec("".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL)), names)
     run_tests(names)
 

@@ -16,7 +16,8 @@ from tests.support.driver import retried
 from tests.support.rollouts.judge import Grant, available
 from tests.support.rollouts.lab import Lab
 from tests.support.rollouts.watched import WatchedRun
-from workflows.rehearse.rounds import Outputs, Process, Rounds
+from workflows.rehearse.journals import Outputs
+from workflows.rehearse.rounds import Process, Rounds
 
 START, BEFORE, AFTER, END = "beforeRollout", "beforeMachine", "afterMachine", "afterRollout"
 ALL = {START: ["snapshot"], BEFORE: ["prepare"], AFTER: ["purge"], END: ["tidy"]}

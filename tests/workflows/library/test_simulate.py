@@ -61,7 +61,8 @@ def test_hooks_run_in_the_templates_order_with_results_and_retries(site):
 
 def test_python_hook_is_executed_only_on_request(site, tmp_path):
     config = site(hooks={"beforeMachine": [{"name": "own", "python": "own.py:own", "retries": 0}]})
-    assert simulate(config, **ONE), "its file is not even needed"
+    with pytest.warns(UserWarning, match="export fails: .*own.py"):
+        assert simulate(config, **ONE), "its file is not even needed"
     code = "from hera.workflows import script\n@script()\ndef own(machine):\n    raise SystemExit(machine)\n"
     (tmp_path / "own.py").write_text(code)
     run = simulate(config, execute=["own"], **ONE)
@@ -76,7 +77,8 @@ def test_hooks_per_machine_override_a_larger_budget(site, hooks, down):
 
 
 def test_function_that_was_never_called_is_listed(site):
-    run = simulate(site(hooks={"afterMachine": [hook("a")]}), hooks={"a": fails}, changed=[])
+    with pytest.warns(UserWarning, match="hook a was never called"):
+        run = simulate(site(hooks={"afterMachine": [hook("a")]}), hooks={"a": fails}, changed=[])
     assert "afterMachine hook a" in run.not_simulated
 
 
@@ -124,7 +126,8 @@ def test_run_without_an_approval_is_held_the_same_way_each_time(site):
 def test_check_that_fails_for_longer_than_every_timeout_is_no_endless_hold(site):
     timeouts = {"workersTimeout": "20m", "controlPlaneTimeout": "20m"}
     faults = [Fault.failing_check("shop", lasting="1h"), Fault.never_boots("lab-cp-1")]
-    run = simulate(site(checks=CHECKS), "lab", timeouts, faults=faults, **ONE)
+    with pytest.warns(UserWarning, match="never_boots lab-cp-1 never happened"):
+        run = simulate(site(checks=CHECKS), "lab", timeouts, faults=faults, **ONE)
     assert run.succeeded, run.message
     assert run.duration > timedelta(hours=1)
     assert "fault never_boots lab-cp-1" in run.not_simulated
@@ -136,6 +139,74 @@ def test_host_that_is_switched_off_stops_the_rollout(site):
     assert run.most_down == 2
     assert run.moments[-1].down == ("web-2",)
     assert not all(guards.within_budget(moment.cluster) for moment in run.moments)
+
+
+WINDOW, APPROVAL = {"windows": ["sat 22:00 6h"]}, {"approval": {"beforeWorkers": True}}
+
+
+@pytest.mark.parametrize(("wait", "approve_after"), [(WINDOW, None), (APPROVAL, None), (APPROVAL, "72h")])
+def test_dead_machine_is_repaired_during_a_wait(site, wait, approve_after):
+    config = site(hooks={"beforeMachine": [hook("a")]}, **wait)
+    run = simulate(config, approve_after=approve_after, faults=[Fault.power_off("web-1", at="30h")], **ONE)
+    assert run.replaced == ("web-1",), run.log
+    assert [f"{call.at:%a %H}" for call in run.hook_calls] == ["Tue 06"]
+    assert "a person approves" not in run.log
+
+
+def test_two_dead_machines_end_a_waiting_run(site):
+    faults = [Fault.power_off("web-1", at="10m"), Fault.power_off("web-2", at="10m")]
+    run = simulate(site(**WINDOW), faults=faults, **TWO)
+    assert (run.outcome, run.replaced) == ("failed", ()), run.log
+    assert run.duration < timedelta(hours=1)
+
+
+@pytest.mark.parametrize("enabled", [False, True])
+def test_parameter_alone_enables_no_remediation(site, enabled):
+    config = site(remediation={"enabled": enabled})
+    run = simulate(config, "lab", {"maxRemediations": 2}, faults=[Fault.never_boots("web-1")], **ONE)
+    assert run.succeeded is enabled, run.log
+
+
+@pytest.mark.parametrize(
+    ("keys", "arguments", "warning"),
+    [
+        ({"image": {"name": "registry.example.org/guards", "tag": "1"}}, {}, "export warns: .*placeholder"),
+        ({"enforce": False, "cluster": {"workerOrder": ["web"]}}, {}, "export warns: workerOrder"),
+        ({"argo": {"deadline": "25m"}}, {}, "a real run may not finish"),
+        ({}, {"parameters": {"remediate": "reboot"}}, "no effect"),
+        ({"checks": CHECKS} | WINDOW, {"faults": [Fault.power_off("web-1", at="1h")]}, "may forbid.*check shop"),
+        ({}, {"changed": [], "faults": [Fault.power_off("web-1")]}, "noticed that web-1 is off"),
+    ],
+)
+def test_result_that_may_mislead_comes_with_a_warning(site, keys, arguments, warning):
+    with pytest.warns(UserWarning, match=warning) as caught:
+        simulate(site(**keys), **(ONE | arguments))
+    assert caught[0].filename == __file__
+
+
+def test_routine_notes_of_export_are_no_warnings(site, recwarn):
+    simulate(site(preconditions={"waive": ["local-volume/shop/cache"]}), changed=[])
+    assert not recwarn.list
+
+
+@pytest.mark.parametrize(
+    ("function", "warning"),
+    [(lambda: False, "returned False"), (lambda node: None, "takes node"), (lambda prepared: None, "empty prepared")],
+)
+def test_function_that_proves_less_than_it_seems_causes_a_warning(site, function, warning):
+    config = site(hooks={"beforeMachine": [hook("a")], "afterMachine": [hook("a")]})
+    with pytest.warns(UserWarning, match=warning):
+        assert simulate(config, hooks={"afterMachine/a": function}, **ONE)
+
+
+def test_executed_hook_without_its_secret_causes_a_warning(site, tmp_path):
+    (tmp_path / "own.py").write_text(
+        "from hera.workflows import SecretEnv, script\n"
+        "@script(env=[SecretEnv(name='TOKEN', secret_name='shop', secret_key='token')])\n"
+        "def own():\n    pass\n"
+    )
+    with pytest.warns(UserWarning, match="without its Secrets"):
+        assert simulate(site(hooks={"afterMachine": [{"name": "own", "python": "own.py:own"}]}), execute=["own"], **ONE)
 
 
 def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):

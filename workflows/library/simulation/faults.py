@@ -59,6 +59,8 @@ class Injector:
         self._hosts = {machine.name: machine.server for machine in world.machines()}
         self._failing_until: dict[Check, float] = {}
         self._unused: list[Fault] = []
+        self._survivors: list[MachineRecord] = []
+        """The machines that had not been removed when the first host lost its power."""
         self.last_change = 0.0
         """The simulated second at which the last of the scheduled faults begins or ends."""
         for fault in wanted:
@@ -68,6 +70,12 @@ class Injector:
 
     def fails(self, check: Check) -> bool:
         return self._world.engine.seconds < self._failing_until.get(check, -math.inf)
+
+    def has_failed(self, check: Check) -> bool:
+        return check in self._failing_until
+
+    def removed_after_a_power_loss(self) -> list[str]:
+        return [machine.name for machine in self._survivors if machine.deleted]
 
     def unused(self) -> list[str]:
         """Describe the faults whose time has not come."""
@@ -108,6 +116,8 @@ class Injector:
             return
         self._unused.remove(fault)
         if fault._kind == "power_off":
+            if not self._survivors:
+                self._survivors = [machine for machine in self._world.machines() if not machine.deleted]
             self._keep_off(fault._target)
         elif fault._kind == "failing_check":
             until = math.inf if fault._lasting is None else self._world.engine.seconds + fault._lasting.total_seconds()

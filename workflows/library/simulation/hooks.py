@@ -1,8 +1,9 @@
 """The hooks of a simulated run: a test's stand-in, the exported program, or an assumed success."""
 
+import ast
 import inspect
 import json
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import redirect_stdout
 from datetime import datetime
 from io import StringIO
@@ -55,6 +56,44 @@ class Hooks:
         """Return the hooks of which no code has run, because they have none or were never due."""
         executed = {(call.phase, call.name) for call in self.calls if call.executed}
         return [f"{phase} hook {name}" for phase, name in self.configured if (phase.value, name) not in executed]
+
+    def warnings(self, *, succeeded: bool) -> Iterator[str]:
+        """Warn about code that the test supplied, if it has not run, or has run with other inputs than in a pod."""
+        called = {call.name for call in self.calls if call.executed}
+        for phase, name in filter(self._has_code, self.configured):
+            if succeeded and name not in called:  # after a failure, that may be what the test wants to show
+                yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
+            for difference in self._differences(phase, self.configured[phase, name]):
+                yield f"{phase} hook {name} {difference}"
+
+    def _differences(self, phase: Phase, hook: Hook) -> Iterator[str]:
+        calls = [call for call in self.calls if (call.phase, call.name) == (phase.value, hook.name)]
+        if not calls:
+            return
+        if (phase, hook.name) in self._stand_ins:
+            arguments = set(inspect.signature(self._stand_ins[phase, hook.name]).parameters)
+        else:
+            from workflows.manifests.hooks import template_of  # slow: Hera
+
+            script = template_of(self._site, phase, hook)["script"]
+            arguments = {node.arg for node in ast.walk(ast.parse(script["source"])) if isinstance(node, ast.arg)}
+            has_references = any("valueFrom" in variable for variable in script["env"])
+            if has_references or script.get("envFrom") or hook.workload_rules:
+                yield "ran without its Secrets. Next: pass a function in hooks that calls run_hook with env"
+
+        if any(call.result == "false" for call in calls):
+            yield "returned False, which counts as success. Next: raise an exception to fail"
+        if phase is not Phase.AFTER_MACHINE:
+            return
+        if "node" in arguments and "successor_node" not in arguments:
+            yield (
+                "takes node, which in a real run is usually the successor's name too, but never here. "
+                "Next: compare it with successor_node, and test equal names with run_hook"
+            )
+        is_unprepared = any(not call.values["prepared"] for call in calls)
+        has_assumed = any(call.phase == Phase.BEFORE_MACHINE.value and not call.executed for call in self.calls)
+        if "prepared" in arguments and is_unprepared and has_assumed:
+            yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
     def call(self, phase: Phase, name: str, of_the_run: Mapping[str, str], now: datetime) -> Attempt:
         key = phase, name

@@ -1,20 +1,23 @@
 """`simulate`: a rollout of the user's config in the simulator."""
 
 import os
+import warnings
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Literal
 
+from guards.core.verdict import Result
 from guards.library.arguments import RunParameters
 from guards.library.results import public_findings
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode
 from guards.shared.hooks import Phase
-from guards.shared.preconditions import parse_probes
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import PROVIDERS
 from guards.simulator.world import START
 from workflows.library.runs import RunError, public_errors, target_of
+from workflows.library.simulation import caveats
 from workflows.library.simulation.arguments import duration_of, instant_of, listed_cluster, names_in
 from workflows.library.simulation.faults import Fault, Injector
 from workflows.library.simulation.hooks import Hooks
@@ -52,7 +55,8 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
     """[Simulate](testing.md) a Kubernetes patch upgrade in virtual time. A failed run is a result, not an exception.
 
     Nothing is contacted, and the same arguments give the same result. Checks pass unless a fault says otherwise. Hooks
-    that are in neither `hooks` nor `execute` are assumed to succeed.
+    that are in neither `hooks` nor `execute` are assumed to succeed. It gives a `UserWarning` if `export` objects to
+    the config, or if the result [may mislead](testing.md#warnings).
 
     Args:
         site: The configuration, or the path of its file.
@@ -78,24 +82,33 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
                 f"{entry.name} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be simulated"
             )
         values = _values(site, entry, target.given)
-        of_the_run = run_parameters(values)
+        simulated = run_parameters(values)
         blueprint, assumed = sized(site, entry, pools or {})
-        rolling = changed_pools(blueprint, of_the_run.scope, None if changed is None else names_in("changed", changed))
-        world = committed(blueprint, rolling, of_the_run, start=START if start is None else instant_of("start", start))
-        if of_the_run.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
+        rolling = changed_pools(blueprint, simulated.scope, None if changed is None else names_in("changed", changed))
+        world = committed(blueprint, rolling, simulated, start=START if start is None else instant_of("start", start))
+        if simulated.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
             world.lag = _LAG
-        surroundings = _OfATest(
+        surroundings = _TestSurroundings(
             world,
-            Hooks(site, of_the_run.hooks, hooks or {}, names_in("execute", execute)),
-            Injector(world, decode(of_the_run.checks), faults),
+            Hooks(site, simulated.hooks, hooks or {}, names_in("execute", execute)),
+            Injector(world, decode(simulated.checks), faults),
             None if approve_after is None else duration_of("approve_after", approve_after),
         )
-        left_out = [*(f"size of pool {name}" for name in assumed), *_left_out(site, entry, target.parameters)]
-        return _perform(surroundings, of_the_run, Recorder(world, values), left_out)
+        left_out = [f"size of pool {name}" for name in assumed] + caveats.left_out(site, entry, target.parameters)
+        messages = [*caveats.export_warnings(site), *target.unused]
+
+        recorder = Recorder(world, values)
+        workflow = Workflow(surroundings, simulated)
+        result = workflow.run()
+        messages += _warnings(workflow, result, surroundings, target.parameters)
+        run = _conclude(workflow, result, surroundings, recorder, left_out)
+    for message in dict.fromkeys(messages):
+        warnings.warn(message, stacklevel=2)
+    return run
 
 
 @dataclass
-class _OfATest(Surroundings):
+class _TestSurroundings(Surroundings):
     world: Simulation
     hooks: Hooks
     faults: Injector
@@ -124,41 +137,35 @@ def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[
         **arguments,
         "deadline": site.argo.deadline,
     }
+    if not site.remediation.enabled:
+        values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
     return {name: value for name, value in values.items() if name not in _LEFT_OUT}
 
 
-def _left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
-    names = [f"check {check}" for check in decode(parameters.checks)]
-    names += [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
-    names += [f"required condition {condition}" for condition in parameters.required_conditions]
-    configured = {
-        "hosts.rebootFreed": parameters.reboot_freed,
-        "syncPeriod": parameters.sync_period,
-        "notify": site.notify or cluster.notify,
-        "customize": site.customize,
-        "maxConcurrentClusters": site.max_concurrent_clusters,
-        "windows": parameters.windows and not parameters.enforce,
-        "reuse of Node names": parameters.hooks,
-        "trials and durations of hooks": parameters.hooks,
-        "repairs while the run is suspended": parameters.enforce and site.suspends,
-        "heartbeats": parameters.enforce,
-    }
-    names += [name for name, applies in configured.items() if applies]
-    return [*names, "pool specs other than the size"]
+def _warnings(workflow: Workflow, result: Result, surroundings: _TestSurroundings, configured: Parameters) -> list[str]:
+    succeeded = not result.exit
+    messages = list(surroundings.hooks.warnings(succeeded=succeeded))
+    messages += caveats.fault_warnings(surroundings.faults, configured)
+    if succeeded:
+        messages += caveats.limit_warnings(workflow.lines)
+        messages += caveats.unnoticed_failures(surroundings.world)
+    return messages
 
 
-def _perform(surroundings: _OfATest, parameters: Parameters, recorder: Recorder, left_out: list[str]) -> SimulatedRun:
-    world, workflow = surroundings.world, Workflow(surroundings, parameters)
-    began = world.now()
-    result = workflow.run()
-    duration, unused = world.now() - began, surroundings.faults.unused()
+def _conclude(
+    workflow: Workflow, result: Result, surroundings: _TestSurroundings, recorder: Recorder, left_out: list[str]
+) -> SimulatedRun:
+    """Follow the machines beyond the end of the run, and return the result."""
+    duration = surroundings.world.now() - recorder.moments[0].at
+    unused = surroundings.faults.unused()
+    ending: Literal["failed", "succeeded"] = "failed" if result.exit else "succeeded"
     if not workflow.held:
         surroundings.faults.cancel_unused()
         workflow.report()
         recorder.follow_until_quiet()
     recorder.record()
     return SimulatedRun(
-        outcome="held" if workflow.held else "failed" if result.exit else "succeeded",
+        outcome="held" if workflow.held else ending,
         exit_code=None if workflow.held else int(result.exit),
         message=result.text,
         replaced=tuple(recorder.removed),

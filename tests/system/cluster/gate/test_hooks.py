@@ -3,6 +3,7 @@
 import json
 import re
 import time
+import warnings
 from pathlib import Path
 
 import pytest
@@ -76,7 +77,8 @@ def simulation(site: Path, failing: str = "") -> SimulatedRun:
             raise SystemExit(7)
         return machine
 
-    return simulate(site, CLUSTER, {"scope": "workers"}, pools={CP: 1, WEB: 1, DB: 1}, hooks={"note": note})
+    with warnings.catch_warnings(action="ignore", category=UserWarning):  # the real run shows whether they apply
+        return simulate(site, CLUSTER, {"scope": "workers"}, pools={CP: 1, WEB: 1, DB: 1}, hooks={"note": note})
 
 
 def test_hooks_surround_each_machine_and_stop_the_run_as_simulated(new_lab: NewLab) -> None:

@@ -1,0 +1,95 @@
+"""Where a simulation differs from a run: what it leaves out, and the warnings for a result that would mislead."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from guards.core.history import Reported
+from guards.parameters import Parameters
+from guards.shared.check_specs import decode
+from guards.shared.preconditions import parse_probes
+from guards.simulator.simulation import Simulation
+from workflows.library.simulation.faults import Injector
+from workflows.rehearse.rehearsal import Line
+from workflows.site import Cluster, Site, SiteError
+
+
+def left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
+    """Return the parts of the config that no simulation evaluates."""
+    names = [f"check {check}" for check in decode(parameters.checks)]
+    names += _preconditions(parameters)
+    names += [f"required condition {condition}" for condition in parameters.required_conditions]
+    configured = {
+        "hosts.rebootFreed": parameters.reboot_freed,
+        "syncPeriod": parameters.sync_period,
+        "notify": site.notify or cluster.notify,
+        "customize": site.customize,
+        "maxConcurrentClusters": site.max_concurrent_clusters,
+        "windows": parameters.windows and not parameters.enforce,
+        "reuse of Node names": parameters.hooks,
+        "trials and durations of hooks": parameters.hooks,
+        "heartbeats": parameters.enforce,
+    }
+    names += [name for name, applies in configured.items() if applies]
+    return [*names, "pool specs other than the size"]
+
+
+def _preconditions(parameters: Parameters) -> list[str]:
+    return [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
+
+
+def export_warnings(site: Site) -> list[str]:
+    """Return what `export` objects to. Like `export`, this imports the files of the hooks.
+
+    An error becomes a warning too, because a test may pass a function for a hook whose file it does not have.
+    """
+    from workflows.exporter import export  # slow: Hera
+    from workflows.exporter.gate_notes import crd_first
+
+    # A test often changes the config, so a comparison with the user's overlay would report those changes.
+    with TemporaryDirectory() as empty_folder:
+        try:
+            exported = export(site, empty_folder, check=True)
+        except SiteError as error:
+            return [f"export fails: {error}"]
+
+    messages = []
+    for note in (*exported.notes, *exported.placeholder.splitlines()):
+        is_routine = note == crd_first(Path(empty_folder)) or note.startswith("not checked:")
+        if not is_routine:
+            messages.append(f"export warns: {note.removeprefix('warning: ')}")
+    return messages
+
+
+def limit_warnings(log: list[Line]) -> Iterator[str]:
+    """Repeat the run's own forecasts. Simulated machines are fast, and a simulated Workflow has no size limit."""
+    for line in log:
+        if isinstance(line.event, Reported) and line.event.rule == "run-limit":
+            yield f"a real run may not finish: {line.text.strip()}"
+
+
+def fault_warnings(faults: Injector, parameters: Parameters) -> Iterator[str]:
+    """Warn about a fault that had no effect, or less effect than it has on a real cluster."""
+    for fault in faults.unused():
+        yield f"{fault} never happened. Next: check its machine, `at` and `after`, and `changed`"
+
+    if not parameters.enforce:
+        return
+    assumed = [f"check {check}" for check in decode(parameters.checks) if not faults.has_failed(check)]
+    assumed += _preconditions(parameters)
+    removed = faults.removed_after_a_power_loss()
+    if assumed and removed:
+        yield (
+            f"{removed[0]} was removed while a host was off, which these may forbid in a real run: "
+            f"{', '.join(assumed)}. Next: add Fault.failing_check for each check that needs that host"
+        )
+
+
+def unnoticed_failures(world: Simulation) -> Iterator[str]:
+    """Warn about a dead machine that still counts as Ready when the run succeeds."""
+    for machine in world.machines():
+        if machine.ready() and not machine.serving:
+            yield (
+                f"the run succeeded before Kubernetes noticed that {machine.name} is off; on a connected cluster, "
+                "it would miss the heartbeat. Next: switch the host off at least a minute earlier"
+            )
