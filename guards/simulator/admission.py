@@ -35,7 +35,8 @@ class Admission:
     """
 
     def __init__(self, seconds: Callable[[], float], wall: Callable[[], datetime]) -> None:
-        self._seconds, self._wall = seconds, wall
+        self._seconds = seconds
+        self._wall = wall
         self.has_clock = True
         """False for the policy of an earlier release, which ignores every expiry."""
         self.bound = False
@@ -50,11 +51,7 @@ class Admission:
         self.lag = 0.0
         """Seconds until admission sees a write to the RolloutPermit."""
         self.frozen: Revision | None = None
-        """The RolloutPermit version at which the simulated API server's cache is frozen, or None if the cache updates
-        normally.
-
-        To freeze the cache at its current version, set `frozen = cached`.
-        """
+        """The version at which the API server's cache is stuck, or None. To freeze the cache, set it to `cached`."""
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
         self.deliver: Callable[[Record], bool] = lambda record: True
@@ -67,8 +64,12 @@ class Admission:
     @property
     def cached(self) -> Revision:
         """Return the API server's cached copy of the RolloutPermit, which may lag behind the latest write."""
-        arrived = (r for r in reversed(self.revisions) if r.seconds + self.lag <= self._seconds())
-        return self.frozen or next(arrived, Revision(0, 0, None))
+        if self.frozen:
+            return self.frozen
+        for revision in reversed(self.revisions):
+            if revision.seconds + self.lag <= self._seconds():
+                return revision
+        return Revision(seconds=0, version=0, status=None)
 
     def admits_leaving(self, machine: MachineRecord, *, delete: bool = False) -> bool:
         """Return whether the admission policy lets the provider take this control-plane Machine out of service.
@@ -78,43 +79,44 @@ class Admission:
         updating = machine.conditions.get("Updating")
 
         def is_unspent(entry: Object) -> bool:
-            given = entry.get("grantedAt") or entry.get("at")
-            return not (given and updating and updating.since >= datetime.fromisoformat(given))
+            granted_at = entry.get("grantedAt") or entry.get("at")
+            if not granted_at or not updating:
+                return True
+            return updating.since < datetime.fromisoformat(granted_at)  # a later in-place update has used it
 
-        return self._decides(machine.deleted is not None or self._admits(machine, is_unspent, delete=delete))
+        return self._apply_binding(machine.deleted is not None or self._admits(machine, is_unspent, delete=delete))
 
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
         if not self.gates_delete:
             return True
         is_free = self.hook not in machine.annotations or _is_remediated(machine)
-        return self._decides(is_free or self.admits_leaving(machine, delete=True))
+        return self._apply_binding(is_free or self.admits_leaving(machine, delete=True))
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
 
         `ready` is its number of Ready machines.
         """
-        pool, existing = machine_set.deployment, machine_set.status.get("replicas")
-        unfilled = isinstance(existing, int) and replicas >= existing
-        scales_down = pool.name in self.held and replicas < machine_set.replicas and not unfilled
+        pool = machine_set.deployment
+        existing = machine_set.status.get("replicas")
+        keeps_all = isinstance(existing, int) and replicas >= existing
+        scales_down = pool.name in self.held and replicas < machine_set.replicas and not keeps_all
         removes = scales_down or replicas < min(machine_set.replicas, pool.replicas)
 
         def covers(entry: Object) -> bool:
             unchanged = entry.get("generation") == machine_set.generation and entry.get("ready", ready) == ready
             return unchanged and replicas >= entry["floor"]
 
-        return self._decides(not removes or machine_set.deleted is not None or self._admits(machine_set, covers))
+        return self._apply_binding(not removes or machine_set.deleted is not None or self._admits(machine_set, covers))
 
     def admits_current(self, pool: Pool, machine_set: str) -> bool:
-        """Return whether the admission policy lets the MachineDeployment controller switch to this MachineSet, either
-        by creating it or by giving it the highest revision.
-        """
+        """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
         status = self.cached.status or {}
         current = status.get("currentSets", {}).get(pool.name, machine_set)
-        return self._decides(current == machine_set or self._is_open(pool) or self._is_untied(status))
+        return self._apply_binding(current == machine_set or self._is_open(pool) or self._is_untied(status))
 
-    def _decides(self, is_valid: bool) -> bool:
+    def _apply_binding(self, is_valid: bool) -> bool:
         """Return whether a write that the policy matches is admitted.
 
         Without the RolloutPermit none is, not even in an exempt pool: the binding denies before the policy is asked.
@@ -122,30 +124,39 @@ class Admission:
         return not self.bound or (self.cached.status is not None and is_valid)
 
     def _is_untied(self, status: Object) -> bool:
-        permits = (each for each in _unrevoked(status) if each["kind"] == "MachineSet")
-        return all(map(self._has_passed, (status.get("currentSetsExpireAt"), *(p.get("expiresAt") for p in permits))))
+        """Return whether nothing ties the pools to `currentSets`: they have expired, as have all worker permits."""
+        expiries = [status.get("currentSetsExpireAt")]
+        expiries += [permit.get("expiresAt") for permit in _unrevoked(status) if permit["kind"] == "MachineSet"]
+        return all(self._has_passed(expiry) for expiry in expiries)
 
     def _has_passed(self, expiry: str | None) -> bool:
         return self.has_clock and expiry is not None and self._wall() >= datetime.fromisoformat(expiry)
 
     def _overrides(self, *, delete: bool) -> Object:
         """Return the overrides in effect. A DELETE has no clock, so one with an expiry does not admit it."""
-        return {
-            target: entry
-            for target, entry in ((self.cached.status or {}).get("overrides") or {}).items()
-            if not (self._has_passed(entry.get("expiresAt")) or (delete and self.has_clock and "expiresAt" in entry))
-        }
+        status = self.cached.status or {}
+        in_effect = {}
+        for target, entry in (status.get("overrides") or {}).items():
+            if delete and self.has_clock and "expiresAt" in entry:
+                continue
+            if not self._has_passed(entry.get("expiresAt")):
+                in_effect[target] = entry
+        return in_effect
 
     def _admits(self, record: Record, covers: Callable[[Object], bool], *, delete: bool = False) -> bool:
-        entries = [
-            p for p in _unrevoked(self.cached.status or {}) if delete or not self._has_passed(p.get("expiresAt"))
-        ]
-        if (own := self._overrides(delete=delete).get(f"{record.kind}/{record.name}")) is not None:
-            entries.append({"uid": record.uid} | own)
-        permitted = any(entry["uid"] == record.uid and covers(entry) for entry in entries)
-        return self.deliver(record) if permitted else self._is_open(record.owner, delete=delete)
+        """Return whether a permit or an override `covers` the write to this object, or its pool needs neither."""
+        entries = _unrevoked(self.cached.status or {})
+        if not delete:  # a DELETE has no clock
+            entries = [permit for permit in entries if not self._has_passed(permit.get("expiresAt"))]
+        override = self._overrides(delete=delete).get(f"{record.kind}/{record.name}")
+        if override is not None:
+            entries.append({"uid": record.uid} | override)
+        if any(entry["uid"] == record.uid and covers(entry) for entry in entries):
+            return self.deliver(record)
+        return self._is_open(record.owner, delete=delete)
 
     def _is_open(self, owner: Record | None, *, delete: bool = False) -> bool:
+        """Return whether this owner, or one above it, is exempt or has an override."""
         overrides = self._overrides(delete=delete)
         while owner is not None:
             if f"{owner.kind}/{owner.name}" in overrides or (isinstance(owner, Pool) and owner.name in self.exempt):
@@ -161,22 +172,28 @@ class Admission:
         if self.cached.status is None:
             raise Invalid(f"{denied} no params found for policy binding with `Deny` parameterNotFoundAction")
         if "probe" in status:
-            deletes = " It gates the DELETE of the control-plane provider." if self.gates_delete else ""
-            live = f"capi-rollout gate is live at resourceVersion {self.cached.version}."
-            timed = self.has_clock and "currentSetsExpireAt" in status
-            clock = f" Its clock reads {self._wall():%Y-%m-%dT%H:%M:%SZ}." if timed else ""
-            raise Invalid(f"{denied} {live} It ties each permit to a spec.{clock}{deletes}")
-        expiries = {(p["uid"], p.get("grantedAt")): p.get("expiresAt") for p in old.get("permits") or []}
+            raise Invalid(f"{denied} {self._answer_to_probe(status)}")
+        expiries = {}
+        for permit in old.get("permits") or []:
+            expiries[permit["uid"], permit.get("grantedAt")] = permit.get("expiresAt")
         for permit in _unrevoked(status):
             before = expiries.get((permit["uid"], permit.get("grantedAt")))
             if self._has_passed(before) and permit.get("expiresAt") != before:
                 raise Invalid(f"{denied} an expired permit cannot be renewed")
 
+    def _answer_to_probe(self, status: Object) -> str:
+        """Return the denial from which a run learns that the gate is live, and what it can do."""
+        answer = f"capi-rollout gate is live at resourceVersion {self.cached.version}. It ties each permit to a spec."
+        if self.has_clock and "currentSetsExpireAt" in status:
+            answer += f" Its clock reads {self._wall():%Y-%m-%dT%H:%M:%SZ}."
+        if self.gates_delete:
+            answer += " It gates the DELETE of the control-plane provider."
+        return answer
+
 
 def _is_remediated(machine: MachineRecord) -> bool:
     """Return whether a MachineHealthCheck has handed the Machine to its owner."""
-    found = map(machine.conditions.get, ("HealthCheckSucceeded", "OwnerRemediated"))
-    return all(each is not None and each.status == "False" for each in found)
+    return machine.reports("HealthCheckSucceeded", "False") and machine.reports("OwnerRemediated", "False")
 
 
 def _unrevoked(status: Object) -> list[Object]:

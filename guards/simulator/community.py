@@ -24,7 +24,7 @@ from guards.simulator.control_plane import (
 )
 from guards.simulator.deletion import delete
 from guards.simulator.etcd import quorum
-from guards.simulator.lifecycle import provision, stamp
+from guards.simulator.lifecycle import create_machine, provision
 from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import State
 from guards.simulator.updates import start_update
@@ -48,8 +48,8 @@ def reconcile_community(world: State, pool: Pool) -> None:
     machines = world.machines(pool)
     add_hooks(world, machines, ETCD_HOOK)
     _serve_hook(world, machines)
-    if all(m.node_seen for m in machines):
-        world.etcd.audit({m.hostname for m in machines})
+    if all(machine.node_seen for machine in machines):
+        world.etcd.audit({machine.hostname for machine in machines})
     write_status(world, pool, machines, resized=_scale(world, pool, machines))
 
 
@@ -63,8 +63,9 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
         outdated = []
     counts = f"control plane to {pool.replicas} replicas (actual {len(machines)})"
     if len(machines) < pool.replicas + (surge_of(pool) if outdated else 0):
-        if not (failure := _preflight(world, machines)):
-            created = stamp(world, pool, pool.template, pool)
+        failure = _preflight(world, machines)
+        if not failure:
+            created = create_machine(world, pool, pool.template, pool)
             add_hooks(world, [created], ETCD_HOOK)
             provision(world, created)
         return f"Scaling up {counts}: {failure}".removesuffix(": ")
@@ -72,40 +73,47 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
         return ""
     if len(machines) == 1:
         return "Cannot scale down control plane nodes to 0"
-    victim = next_to_go(machines, outdated)
-    failure = _preflight(world, machines, victim)
-    if not failure and all(m.booted for m in machines):
-        if world.admission.admits_delete(victim):
-            delete(world, victim)
+    leaving = next_to_go(machines, outdated)
+    failure = _preflight(world, machines, leaving)
+    if not failure and all(machine.booted for machine in machines):
+        if world.admission.admits_delete(leaving):
+            delete(world, leaving)
         else:
             world.requeue(pool, RETRY)
     return f"Scaling down {counts}: {failure}".removesuffix(": ")
 
 
 def _updates_in_place(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
-    """Start an in-place update of the oldest eligible machine. Return False if the outdated machines must be replaced
-    instead.
+    """Start an in-place update of the oldest eligible machine. Return False if the machines must be replaced.
 
     A Machine counts as up to date as soon as its update has begun. The provider therefore starts the next update
     without waiting, as long as etcd is healthy.
     """
-    if any(UPDATE_IN_PROGRESS in m.annotations for m in outdated):
+    if any(UPDATE_IN_PROGRESS in machine.annotations for machine in outdated):
         return True
-    able = (m for m in outdated if m.node_seen and m.template.infrastructure == m.pool.template.infrastructure)
-    oldest = min(able, key=lambda m: m.created, default=None)
-    if oldest is not None and etcd_healthy(world, machines):
+    eligible = []
+    for machine in outdated:
+        if machine.node_seen and machine.template.infrastructure == machine.pool.template.infrastructure:
+            eligible.append(machine)
+    if not eligible:
+        return False
+    oldest = min(eligible, key=lambda machine: machine.created)
+    if etcd_healthy(world, machines):
         if world.admission.admits_leaving(oldest):
             start_update(world, oldest, oldest.pool.template)
         else:
             world.requeue(oldest.pool, RETRY)
-    return oldest is not None
+    return True
 
 
-def _preflight(world: State, machines: list[MachineRecord], victim: MachineRecord | None = None) -> str:
-    if deleting := sorted(m.name for m in machines if m.deleted):
+def _preflight(world: State, machines: list[MachineRecord], leaving: MachineRecord | None = None) -> str:
+    """Return why the provider's preflight checks fail, or "" if they pass."""
+    if deleting := sorted(machine.name for machine in machines if machine.deleted):
         return f"waiting for machines to be deleted: {', '.join(deleting)}"
-    others = [m for m in machines if m is not victim]
-    failures = [f'machine "{m.name}" does not have a corresponding Node yet' for m in others if not m.node_seen]
+    failures = []
+    for machine in machines:
+        if machine is not leaving and not machine.node_seen:
+            failures.append(f'machine "{machine.name}" does not have a corresponding Node yet')
     if not etcd_healthy(world, machines):
         running = sum(member.up for member in world.etcd.voters)
         failures.append(f"etcd cluster is not healthy: expected to have {len(machines)} members, got {running}")
@@ -114,44 +122,46 @@ def _preflight(world: State, machines: list[MachineRecord], victim: MachineRecor
 
 def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
     """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook."""
-    victim = waiting_for_hook(machines, ETCD_HOOK)
-    if victim is None:
+    leaving = waiting_for_hook(machines, ETCD_HOOK)
+    if leaving is None:
         return
-    if OBSERVED_AT not in victim.annotations:
-        victim.annotations[OBSERVED_AT] = instant(world.wall())
-        world.touch(victim)
-    if _remove_member(world, victim, [m for m in machines if m is not victim]):
-        del victim.annotations[ETCD_HOOK], victim.annotations[OBSERVED_AT]
-        world.touch(victim)
+    if OBSERVED_AT not in leaving.annotations:
+        leaving.annotations[OBSERVED_AT] = instant(world.wall())
+        world.touch(leaving)
+    if _remove_member(world, leaving, [machine for machine in machines if machine is not leaving]):
+        del leaving.annotations[ETCD_HOOK], leaving.annotations[OBSERVED_AT]
+        world.touch(leaving)
     else:
-        world.requeue(victim.pool, HOOK_RETRY)
+        world.requeue(leaving.pool, HOOK_RETRY)
 
 
-def _remove_member(world: State, victim: MachineRecord, others: list[MachineRecord]) -> bool:
-    """Try to remove the etcd member of `victim`, a deleting Machine.
+def _remove_member(world: State, leaving: MachineRecord, others: list[MachineRecord]) -> bool:
+    """Try to remove the etcd member of a deleting Machine.
 
     Return whether its pre-terminate hook can be released.
     """
     if not others:
         return True
-    staying = [m for m in others if ETCD_LEAVING not in m.annotations]
-    peer = next((m for m in sorted(staying, key=lambda m: m.name) if m.deleted is None), None)
+    staying = [machine for machine in others if ETCD_LEAVING not in machine.annotations]
+    peers = [machine for machine in staying if machine.deleted is None]
+    peer = min(peers, key=lambda machine: machine.name, default=None)  # the provider asks only this one
     if peer is None or not _runs_etcd(world, peer):
-        return _fails_open(world, victim)
-    if world.etcd.member_of(victim) is None:
+        return _fails_open(world, leaving)
+    if world.etcd.member_of(leaving) is None:
         return True
-    healthy, left = sum(_runs_etcd(world, m) for m in staying), len(world.etcd.members) - 1
+    healthy = sum(_runs_etcd(world, machine) for machine in staying)
+    left = len(world.etcd.members) - 1
     if healthy < quorum(left):
-        del victim.annotations[OBSERVED_AT]
-        world.touch(victim)
+        del leaving.annotations[OBSERVED_AT]
+        world.touch(leaving)
         note = (
-            f'removing etcd member "{victim.hostname}" would leave {healthy} healthy members of {left}, '
+            f'removing etcd member "{leaving.hostname}" would leave {healthy} healthy members of {left}, '
             f"below the quorum of {quorum(left)}; holding the deletion"
         )
-        _warn(world, victim, "EtcdQuorumAtRisk", note)
+        _warn(world, leaving, "EtcdQuorumAtRisk", note)
         return False
-    victim.annotations[ETCD_LEAVING] = "true"
-    return world.etcd.remove(victim) or _fails_open(world, victim)
+    leaving.annotations[ETCD_LEAVING] = "true"
+    return world.etcd.remove(leaving) or _fails_open(world, leaving)
 
 
 def _runs_etcd(world: State, machine: MachineRecord) -> bool:
@@ -159,21 +169,28 @@ def _runs_etcd(world: State, machine: MachineRecord) -> bool:
     return member is not None and member.up and machine.apid.silence is None
 
 
-def _fails_open(world: State, victim: MachineRecord) -> bool:
-    expired = world.wall() - datetime.fromisoformat(victim.annotations[OBSERVED_AT]) > FAIL_OPEN
+def _fails_open(world: State, leaving: MachineRecord) -> bool:
+    """Return whether the provider gives up, and lets the Machine go although its etcd member remains."""
+    expired = world.wall() - datetime.fromisoformat(leaving.annotations[OBSERVED_AT]) > FAIL_OPEN
     if expired:
-        _warn(world, victim, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
+        _warn(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
     return expired
 
 
 def _warn(world: State, machine: MachineRecord, reason: str, note: str) -> None:
-    name, now = f"{machine.name}.{reason.lower()}", f"{world.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
+    """Create a warning Event about the Machine, or count a repetition of it."""
+    name = f"{machine.name}.{reason.lower()}"
+    now = f"{world.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
     event = world.find("Event", name)
     if not isinstance(event, stored.Stored):
         event = stored.Stored(
-            kind="Event", name=name, uid=world.uid("Event", name), created=world.wall(), namespace=world.namespace,
+            kind="Event",
+            name=name,
+            uid=world.uid("Event", name),
+            created=world.wall(),
+            namespace=world.namespace,
             body={},
-        )  # fmt: skip
+        )
         regarding = {"kind": "Machine", "namespace": world.namespace, "name": machine.name, "uid": machine.uid}
         body = {"type": "Warning", "reason": reason, "note": note, "eventTime": now, "regarding": regarding}
         stored.store(world, event, {"metadata": {}, **body})

@@ -7,7 +7,7 @@ from guards.exits import Exit
 from guards.simulator import etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.fault import Fault, Stage
-from guards.simulator.remediation_faults import broken
+from guards.simulator.remediation_faults import hang_for_good
 from guards.simulator.state import COMMUNITY
 from guards.simulator.world import World
 
@@ -25,9 +25,7 @@ def quorum_hold(stage: Stage) -> None:
 
 
 def unserved_hook(stage: Stage) -> None:
-    """Stop the control-plane provider while the first machine drains, so that nothing handles its
-    pre-terminate hook.
-    """
+    """Stop the provider while the first machine drains, so that nothing handles its pre-terminate hook."""
     _while_draining(stage, partial(stop_provider, stage.world))
 
 
@@ -42,24 +40,31 @@ def _while_draining(stage: Stage, action: Callable[[], None]) -> None:
 
 
 def _without_hook(stage: Stage) -> None:
+    """Make the new machine hang, and remove its etcd hook. The provider is stopped, or it would restore the hook."""
+
     def remove() -> None:
         stop_provider(stage.world)
         machine = faults.named(stage.world, stage.newcomer)
         del machine.annotations[ETCD_HOOK]
         stage.world.touch(machine)
 
-    broken(stage)
+    hang_for_good(stage)
     stage.meanwhile(1, remove)
 
 
 _fault = partial(Fault, scope="control-plane", parameters=WITH_COMMUNITY)
 
 COMMUNITY_FAULTS = (
-    _fault("quorum-hold", "another etcd member stops during a drain", Exit.TIMED_OUT, quorum_hold, "quorum-hold"),
-    _fault("unserved-hook", "the provider stops during a drain", Exit.TIMED_OUT, unserved_hook, "unserved-hook"),
-    _fault("all-in-place", "the provider updates all its machines in place at once", Exit.REFUSED, in_place, "G2"),
+    _fault("quorum-hold", "another etcd member stops during a drain", Exit.TIMED_OUT, quorum_hold, rule="quorum-hold"),
+    _fault("unserved-hook", "the provider stops during a drain", Exit.TIMED_OUT, unserved_hook, rule="unserved-hook"),
+    _fault("all-in-place", "the provider updates all its machines in place at once", Exit.REFUSED, in_place, rule="G2"),
     _fault(
-        "no-etcd-hook", "a reboot does not help and it lacks the etcd hook", Exit.TIMED_OUT, _without_hook, "R-hook",
-        remediates=True, hung=True,
+        "no-etcd-hook",
+        "a reboot does not help and it lacks the etcd hook",
+        Exit.TIMED_OUT,
+        _without_hook,
+        rule="R-hook",
+        remediates=True,
+        hung=True,
     ),
-)  # fmt: skip
+)

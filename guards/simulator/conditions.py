@@ -4,11 +4,18 @@ Source: cluster-api v1.14, core/reconcilers/machine/machine_controller_status.go
 """
 
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from guards.simulator.records import Condition, MachineRecord, Node
 
-Verdict = tuple[str, str, str]
-"""A condition's status, reason and message."""
+
+class Verdict(NamedTuple):
+    """The content of a condition, without its transition time."""
+
+    status: str
+    reason: str
+    message: str = ""
+
 
 PRE_TERMINATE_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io"
 """Prefix of annotations that block a deletion after the drain until their owner removes them."""
@@ -16,11 +23,13 @@ MIN_READY = "WaitingForMinReadySeconds"
 HELD = "WaitingForPreTerminateHook"
 WIPING = "WaitingForInfrastructureDeletion"
 
-NODE_LABELS, ETCD_POD, ETCD_MEMBER = "NodeKubeadmLabelsAndTaintsSet", "EtcdPodHealthy", "EtcdMemberHealthy"
+NODE_LABELS = "NodeKubeadmLabelsAndTaintsSet"
+ETCD_POD = "EtcdPodHealthy"
+ETCD_MEMBER = "EtcdMemberHealthy"
 STATIC_PODS = ("APIServerPodHealthy", "ControllerManagerPodHealthy", "SchedulerPodHealthy", ETCD_POD)
 KUBEADM_GATES = (NODE_LABELS, *STATIC_PODS, ETCD_MEMBER)
 """The conditions that a KubeadmControlPlane writes on its Machines, and lists as their readiness gates."""
-NOT_REPORTED = ("Unknown", "NotYetReported", "Condition not yet reported")
+NOT_REPORTED = Verdict("Unknown", "NotYetReported", "Condition not yet reported")
 
 DELETION_OVERDUE = timedelta(minutes=15)
 """Time after which the Ready condition's message reports a deletion as slow."""
@@ -28,24 +37,34 @@ DELETION_OVERDUE = timedelta(minutes=15)
 
 def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdict, Verdict]) -> dict[str, Verdict]:
     """Return all conditions of one machine. `node` holds the values for NodeReady and NodeHealthy."""
-    found: dict[str, Verdict] = {
+    verdicts: dict[str, Verdict] = {
         "Deleting": _deleting(machine),
         "Updating": _updating(machine),
         "BootstrapConfigReady": _bootstrap(machine),
         "InfrastructureReady": _infrastructure(machine),
-        "Paused": ("False", "NotPaused", ""),
+        "Paused": Verdict("False", "NotPaused"),
     }
-    found["NodeReady"], found["NodeHealthy"] = node
+    verdicts["NodeReady"], verdicts["NodeHealthy"] = node
     if machine.pool.scope == "workers":
-        found["UpToDate"] = up_to_date(machine)
+        verdicts["UpToDate"] = up_to_date(machine)
     else:
-        found |= _written_by_kubeadm(machine)
-    ready = found["Ready"] = _ready(machine, found, now)
-    found["Available"] = ("True", "Available", "") if ready[0] == "True" else ("False", "NotReady", "")
-    since = machine.conditions["Ready"].since if machine.ready() else now
-    if ready[0] == "True" and machine.pool.min_ready and (now - since).total_seconds() < machine.pool.min_ready:
-        found["Available"] = ("False", MIN_READY, "")
-    return found
+        verdicts |= _written_by_kubeadm(machine)
+    verdicts["Ready"] = _ready(machine, verdicts, now)
+    verdicts["Available"] = _available(machine, verdicts["Ready"], now)
+    return verdicts
+
+
+def _available(machine: MachineRecord, ready: Verdict, now: datetime) -> Verdict:
+    if ready.status != "True":
+        return Verdict("False", "NotReady")
+    ready_since = machine.conditions["Ready"].since if machine.ready() else now
+    if machine.pool.min_ready and (now - ready_since).total_seconds() < machine.pool.min_ready:
+        return Verdict("False", MIN_READY)
+    return Verdict("True", "Available")
+
+
+def _verdict_of(condition: Condition) -> Verdict:
+    return Verdict(condition.status, condition.reason, condition.message)
 
 
 def readiness_gates(machine: MachineRecord) -> tuple[str, ...]:
@@ -55,8 +74,8 @@ def readiness_gates(machine: MachineRecord) -> tuple[str, ...]:
 
 def _written_by_kubeadm(machine: MachineRecord) -> dict[str, Verdict]:
     """Return the conditions that a KubeadmControlPlane has written, which the Machine controller leaves alone."""
-    found = {type_: machine.conditions.get(type_) for type_ in ("UpToDate", *readiness_gates(machine))}
-    return {type_: (each.status, each.reason, each.message) for type_, each in found.items() if each}
+    types = ("UpToDate", *readiness_gates(machine))
+    return {type_: _verdict_of(machine.conditions[type_]) for type_ in types if type_ in machine.conditions}
 
 
 def transition(old: dict[str, Condition], verdicts: dict[str, Verdict], now: datetime) -> dict[str, Condition]:
@@ -76,55 +95,56 @@ def hooks(machine: MachineRecord) -> list[str]:
 
 def _deleting(machine: MachineRecord) -> Verdict:
     if not machine.deleting:
-        return "False", "NotDeleting", ""
+        return Verdict("False", "NotDeleting")
     if machine.deleting == "DrainingNode":
         node = machine.node.name if machine.node else ""
-        return "True", "DrainingNode", f"Drain not completed yet (Node {node})"
+        return Verdict("True", "DrainingNode", f"Drain not completed yet (Node {node})")
     if machine.deleting == HELD:
-        return "True", HELD, f"Waiting for pre-terminate hooks to succeed (hooks: {','.join(hooks(machine))})"
+        return Verdict("True", HELD, f"Waiting for pre-terminate hooks to succeed (hooks: {','.join(hooks(machine))})")
     if machine.deleting == WIPING:
-        return "True", WIPING, f"Waiting for {machine.infrastructure.kind} to be deleted"
-    return "True", machine.deleting, ""
+        return Verdict("True", WIPING, f"Waiting for {machine.infrastructure.kind} to be deleted")
+    return Verdict("True", machine.deleting)
 
 
 def _updating(machine: MachineRecord) -> Verdict:
     if machine.updating == "InPlaceUpdateFailed":
-        return "True", machine.updating, "UpdateMachine hook failed: please check controller logs for errors"
+        return Verdict("True", machine.updating, "UpdateMachine hook failed: please check controller logs for errors")
     if machine.updating:
-        return "True", machine.updating, "In-place update in progress: applying the configuration"
-    return "False", "NotUpdating", ""
+        return Verdict("True", machine.updating, "In-place update in progress: applying the configuration")
+    return Verdict("False", "NotUpdating")
 
 
 def _bootstrap(machine: MachineRecord) -> Verdict:
     if machine.infrastructure_gone:
-        return "False", "Deleted", f"{machine.config.kind} has been deleted"
+        return Verdict("False", "Deleted", f"{machine.config.kind} has been deleted")
     if machine.bootstrap_ready:
-        return "True", "Ready", ""
-    return "False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false"
+        return Verdict("True", "Ready")
+    return Verdict("False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false")
 
 
 def _infrastructure(machine: MachineRecord) -> Verdict:
     if machine.infrastructure_gone:
-        return "False", "Deleted", "MetalMachine has been deleted"
+        return Verdict("False", "Deleted", "MetalMachine has been deleted")
     if machine.infrastructure_fault:
-        return "False", "NotReady", machine.infrastructure_fault
+        return Verdict("False", "NotReady", machine.infrastructure_fault)
     if machine.infrastructure_ready:
-        return "True", "Ready", ""
-    return "False", "NotReady", "MetalMachine status.initialization.provisioned is false"
+        return Verdict("True", "Ready")
+    return Verdict("False", "NotReady", "MetalMachine status.initialization.provisioned is false")
 
 
 def connection_down(probed_at: datetime) -> tuple[Verdict, Verdict]:
     """Return NodeReady and NodeHealthy for when Cluster API considers the workload API unreachable."""
-    down = ("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
+    down = Verdict("Unknown", "ConnectionDown", f"Last successful probe at {probed_at:%Y-%m-%dT%H:%M:%SZ}")
     return down, down
 
 
-def kept(machine: MachineRecord) -> tuple[Verdict, Verdict] | None:
+def last_node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict] | None:
     """Return the NodeReady and NodeHealthy conditions that the Machine already has, or None if either is missing."""
-    ready, healthy = machine.conditions.get("NodeReady"), machine.conditions.get("NodeHealthy")
+    ready = machine.conditions.get("NodeReady")
+    healthy = machine.conditions.get("NodeHealthy")
     if ready is None or healthy is None:
         return None
-    return (ready.status, ready.reason, ready.message), (healthy.status, healthy.reason, healthy.message)
+    return _verdict_of(ready), _verdict_of(healthy)
 
 
 def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
@@ -138,12 +158,14 @@ def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
 
 def _node_missing(machine: MachineRecord) -> Verdict:
     if machine.node is not None and machine.deleted:
-        return "False", "NodeDeleted", f"Node {machine.node.name} has been deleted"
+        return Verdict("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
     if machine.node is not None:
-        return "False", "NodeDeleted", f"Node {machine.node.name} has been deleted while the Machine still exists"
+        return Verdict(
+            "False", "NodeDeleted", f"Node {machine.node.name} has been deleted while the Machine still exists"
+        )
     if machine.deleted:
-        return "Unknown", "NodeDoesNotExist", "Node does not exist"
-    return "Unknown", "InspectionFailed", awaited_node(machine)
+        return Verdict("Unknown", "NodeDoesNotExist", "Node does not exist")
+    return Verdict("Unknown", "InspectionFailed", awaited_node(machine))
 
 
 def awaited_node(machine: MachineRecord) -> str:
@@ -155,53 +177,61 @@ def awaited_node(machine: MachineRecord) -> str:
 
 def _node_ready(node: Node) -> Verdict:
     if node.status == "True":
-        return "True", "NodeReady", ""
+        return Verdict("True", "NodeReady")
     reason = "NodeNotReady" if node.status == "False" else "NodeReadyUnknown"
-    return node.status, reason, f"* Node.Ready: {node.message}"
+    return Verdict(node.status, reason, f"* Node.Ready: {node.message}")
 
 
 def _node_healthy(node: Node) -> Verdict:
     if node.status == "True" and node.pressure:
-        return "False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure"
+        return Verdict("False", "NodeNotHealthy", "* Node.DiskPressure: kubelet has disk pressure")
     if node.status == "True":
-        return "True", "NodeHealthy", ""
+        return Verdict("True", "NodeHealthy")
     if node.status == "False":
-        return "False", "NodeNotHealthy", f"* Node.Ready: {node.message}"
-    return "Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}"
+        return Verdict("False", "NodeNotHealthy", f"* Node.Ready: {node.message}")
+    return Verdict("Unknown", "NodeHealthyUnknown", f"* Node.AllConditions: {node.message}")
 
 
 def up_to_date(machine: MachineRecord) -> Verdict:
-    wanted, has = machine.pool.template, machine.template
+    wanted = machine.pool.template
+    actual = machine.template
     differences = []
-    if wanted.version != has.version:
-        differences.append(f"* Version {has.version}, {wanted.version} required")
-    if wanted.config != has.config:
+    if wanted.version != actual.version:
+        differences.append(f"* Version {actual.version}, {wanted.version} required")
+    if wanted.config != actual.config:
         differences.append(f"* {machine.config.kind} is not up-to-date")
-    if wanted.infrastructure != has.infrastructure:
+    if wanted.infrastructure != actual.infrastructure:
         differences.append("* MetalMachine is not up-to-date")
-    return ("False", "NotUpToDate", "\n".join(differences)) if differences else ("True", "UpToDate", "")
+    if differences:
+        return Verdict("False", "NotUpToDate", "\n".join(differences))
+    return Verdict("True", "UpToDate")
 
 
-def _ready(machine: MachineRecord, found: dict[str, Verdict], now: datetime) -> Verdict:
-    issues: list[str] = []
-    unknown: list[str] = []
-    if found["Deleting"][0] == "True":
-        issues.append(f"* Deleting: {_deletion_summary(machine, now)}")
-    if found["Updating"][0] == "True":
-        issues.append(f"* Updating: {found['Updating'][2]}")
+def _ready(machine: MachineRecord, verdicts: dict[str, Verdict], now: datetime) -> Verdict:
+    """Summarize the other conditions. The message lists those that are False before those that are Unknown."""
+    lines: dict[str, list[str]] = {"False": [], "Unknown": []}
+    if verdicts["Deleting"].status == "True":
+        lines["False"].append(f"* Deleting: {_deletion_summary(machine, now)}")
+    if verdicts["Updating"].status == "True":
+        lines["False"].append(f"* Updating: {verdicts['Updating'].message}")
+
     for type_ in ("BootstrapConfigReady", "InfrastructureReady", "NodeHealthy"):
-        status, reason, message = found[type_]
-        tolerated = machine.deleted and reason in ("Deleted", "NodeDeleted", "NodeDoesNotExist")
-        if status == "True" or tolerated:
-            continue
-        line = f"* {type_}:\n  {message}" if message.startswith("*") else f"* {type_}: {message}"
-        (issues if status == "False" else unknown).append(line)
-    gates = {type_: found.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
-    for status, lines in (("False", issues), ("Unknown", unknown)):
-        lines += component_lines({type_: gate[2] for type_, gate in gates.items() if gate[0] == status})
-    if issues:
-        return "False", "NotReady", "\n".join(issues + unknown)
-    return ("Unknown", "ReadyUnknown", "\n".join(unknown)) if unknown else ("True", "Ready", "")
+        status, reason, message = verdicts[type_]
+        is_expected = machine.deleted and reason in ("Deleted", "NodeDeleted", "NodeDoesNotExist")
+        if status != "True" and not is_expected:
+            separator = "\n  " if message.startswith("*") else " "  # a list is nested
+            lines[status].append(f"* {type_}:{separator}{message}")
+
+    gates = {type_: verdicts.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
+    for status in lines:
+        messages = {type_: gate.message for type_, gate in gates.items() if gate.status == status}
+        lines[status] += component_lines(messages)
+
+    if lines["False"]:
+        return Verdict("False", "NotReady", "\n".join(lines["False"] + lines["Unknown"]))
+    if lines["Unknown"]:
+        return Verdict("Unknown", "ReadyUnknown", "\n".join(lines["Unknown"]))
+    return Verdict("True", "Ready")
 
 
 def component_lines(messages: dict[str, str]) -> list[str]:

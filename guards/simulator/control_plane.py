@@ -11,7 +11,7 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import ETCD_LEAVING
 from guards.simulator.conditions import ETCD_MEMBER, HELD, STATIC_PODS
 from guards.simulator.deletion import delete, remove_node
-from guards.simulator.lifecycle import provision, stamp
+from guards.simulator.lifecycle import create_machine, provision
 from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import State
 
@@ -27,20 +27,22 @@ def reconcile_control_plane(world: State, pool: Pool) -> None:
     if world.is_paused(pool):
         return
     machines = world.machines(pool)
-    if all(m.node_seen for m in machines):
-        world.etcd.audit({m.hostname for m in machines})
+    if all(machine.node_seen for machine in machines):
+        world.etcd.audit({machine.hostname for machine in machines})
     write_status(world, pool, machines)
     outdated = outdated_in(pool, machines)
     surge = surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
-        provision(world, stamp(world, pool, pool.template, pool))
+        provision(world, create_machine(world, pool, pool.template, pool))
     elif outdated or len(machines) > pool.replicas:
         _scale_down(world, machines, outdated)
 
 
 def outdated_in(pool: Pool, machines: list[MachineRecord]) -> list[MachineRecord]:
     """Return the outdated machines that the provider will replace."""
-    return [m for m in machines if m.deleted is None and not m.up_to_date and pool.strategy != "OnDelete"]
+    if pool.strategy == "OnDelete":
+        return []
+    return [machine for machine in machines if machine.deleted is None and not machine.up_to_date]
 
 
 def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> MachineRecord:
@@ -50,7 +52,7 @@ def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> 
     selectMachineForInPlaceUpdateOrScaleDown in Cluster API v1.14.2.
     """
     eligible = _marked(outdated) or _marked(machines) or _failing(outdated) or outdated or machines
-    return min(eligible, key=lambda m: m.created)
+    return min(eligible, key=lambda machine: machine.created)
 
 
 def add_hooks(world: State, machines: list[MachineRecord], hook: str) -> None:
@@ -66,10 +68,11 @@ def waiting_for_hook(machines: list[MachineRecord], hook: str) -> MachineRecord 
 
     None if any deleting Machine lacks the hook, because only one at a time leaves etcd.
     """
-    deleting = sorted((m for m in machines if m.deleted), key=lambda m: (m.deleted, m.name))
-    if not deleting or any(hook not in m.annotations for m in deleting) or deleting[0].deleting != HELD:
+    deleting = [machine for machine in machines if machine.deleted]
+    if not deleting or any(hook not in machine.annotations for machine in deleting):
         return None
-    return deleting[0]
+    oldest = min(deleting, key=lambda machine: (machine.deleted, machine.name))
+    return oldest if oldest.deleting == HELD else None
 
 
 def surge_of(pool: Pool) -> int:
@@ -81,55 +84,61 @@ def surge_of(pool: Pool) -> int:
 
 
 def _scale_down(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> None:
+    """Remove the next machine from etcd and delete it, once all machines have booted and the gate admits that."""
     if len(machines) == 1 or not world.workload_reachable:
         return
-    booted = all(m.booted for m in machines)
-    joined = all(m.node_seen for m in machines)
-    if not (booted and joined and etcd_healthy(world, machines)) or any(m.deleted for m in machines):
+    booted = all(machine.booted for machine in machines)
+    joined = all(machine.node_seen for machine in machines)
+    if not (booted and joined and etcd_healthy(world, machines)) or any(machine.deleted for machine in machines):
         return
-    victim = next_to_go(machines, outdated)
-    if ETCD_LEAVING not in victim.annotations:
-        if not world.admission.admits_leaving(victim):
-            world.requeue(victim.pool, RETRY)
+    leaving = next_to_go(machines, outdated)
+    if ETCD_LEAVING not in leaving.annotations:
+        if not world.admission.admits_leaving(leaving):
+            world.requeue(leaving.pool, RETRY)
             return
-        victim.annotations[ETCD_LEAVING] = "true"
-        world.touch(victim)
-    world.etcd.leave(victim)  # the provider ignores the result
-    if victim.delete_fails:
-        world.requeue(victim.pool, RETRY)
+        leaving.annotations[ETCD_LEAVING] = "true"
+        world.touch(leaving)
+    world.etcd.leave(leaving)  # the provider ignores the result
+    if leaving.delete_fails:
+        world.requeue(leaving.pool, RETRY)
         return
-    delete(world, victim)
-    remove_node(world, victim)
+    delete(world, leaving)
+    remove_node(world, leaving)
 
 
 def _marked(machines: list[MachineRecord]) -> list[MachineRecord]:
-    return [m for m in machines if DELETE_MACHINE in m.annotations]
+    return [machine for machine in machines if DELETE_MACHINE in machine.annotations]
 
 
 def _failing(machines: list[MachineRecord]) -> list[MachineRecord]:
     """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
-    components = (*STATIC_PODS, ETCD_MEMBER)
-    return [m for m in machines if any(c in m.conditions and m.conditions[c].status == "False" for c in components)]
+    failing = []
+    for machine in machines:
+        if any(machine.reports(component, "False") for component in (*STATIC_PODS, ETCD_MEMBER)):
+            failing.append(machine)
+    return failing
 
 
 def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
-    """Return whether etcd has exactly one member for each machine that is not being removed, and all are running
-    voters.
+    """Return whether etcd consists of one running voter for each machine that is not being removed.
 
     A NotReady Node does not matter. If another client deletes a Machine, etcd is unhealthy until the provider finds and
     removes the leftover member.
     """
-    staying = {m.hostname for m in machines if m.deleted is None and ETCD_LEAVING not in m.annotations}
-    return {m.name for m in world.etcd.voters if m.up} == staying and len(world.etcd.members) == len(staying)
+    staying = set()
+    for machine in machines:
+        if machine.deleted is None and ETCD_LEAVING not in machine.annotations:
+            staying.add(machine.hostname)
+    running = {member.name for member in world.etcd.voters if member.up}
+    return running == staying and len(world.etcd.members) == len(staying)
 
 
 def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more: object) -> None:
     """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
-    ready = sum(m.node is not None and m.node.serving for m in machines) if world.workload_reachable else 0
-    ready = min(ready, pool.replicas)
-    outdated = any(m.deleted is None and not m.up_to_date for m in machines)
-    rolled = "rolling" in pool.status or outdated
-    fresh: dict[str, object] = {
+    ready_nodes = sum(machine.node is not None and machine.node.serving for machine in machines)
+    ready = min(ready_nodes, pool.replicas) if world.workload_reachable else 0
+    outdated = any(machine.deleted is None and not machine.up_to_date for machine in machines)
+    status: dict[str, object] = {
         "replicas": len(machines),
         "ready": ready,
         "unavailable": max(pool.replicas - ready, 0),
@@ -137,26 +146,27 @@ def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more
         "etcd": etcd_healthy(world, machines) and world.workload_reachable,
         **more,
     }
-    if rolled:
-        fresh["rolling"] = outdated
-    if fresh != pool.status or pool.observed != pool.generation:
-        pool.status, pool.observed = fresh, pool.generation
+    if outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
+        status["rolling"] = outdated
+    if status != pool.status or pool.observed != pool.generation:
+        pool.status = status
+        pool.observed = pool.generation
         world.touch(pool)
     copy_to_cluster(world, pool, machines)
 
 
 def lowest_version(pool: Pool, machines: list[MachineRecord]) -> str:
     """Return a control plane's `status.version`."""
-    return min((m.template.version for m in machines), default=pool.template.version, key=_parts)
+    return min((machine.template.version for machine in machines), default=pool.template.version, key=_version_numbers)
 
 
 def copy_to_cluster(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
     """Update the counters that the Cluster copies from its control plane."""
-    copied = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(m.up_to_date for m in machines)}
+    copied = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(machine.up_to_date for machine in machines)}
     if copied != world.cluster.control_plane_status:
         world.cluster.control_plane_status = copied
         world.touch(world.cluster)
 
 
-def _parts(version: str) -> list[int]:
+def _version_numbers(version: str) -> list[int]:
     return [int(part) for part in version.removeprefix("v").split(".")]

@@ -15,7 +15,7 @@ def delete(world: State, machine: MachineRecord) -> None:
     machine.generation += 1
     world.touch(machine)
     world.poke(machine.pool)
-    world.engine.after(machine.plan.notice, lambda: _deletion_noticed(world, machine))
+    world.engine.after(machine.plan.notice, lambda: _start_drain(world, machine))
 
 
 def remove_node(world: State, machine: MachineRecord) -> None:
@@ -35,56 +35,61 @@ def remove_finalizer(world: State, machine: MachineRecord) -> None:
     """
     if machine.deleting == WIPING:
         machine.server = ""
-        _infrastructure_gone(world, machine)
+        _remove_infrastructure(world, machine)
 
 
-def _deletion_noticed(world: State, machine: MachineRecord) -> None:
+def _start_drain(world: State, machine: MachineRecord) -> None:
     if world.is_paused(machine):
-        world.engine.after(RETRY, lambda: _deletion_noticed(world, machine))
+        world.engine.after(RETRY, lambda: _start_drain(world, machine))
         return
     if machine.node is None or machine.node.removed:
-        _drained(world, machine)
+        _start_wipe(world, machine)
         return
-    machine.deleting, machine.drain_started = "DrainingNode", world.wall()
+    machine.deleting = "DrainingNode"
+    machine.drain_started = world.wall()
     observe(world, machine)
-    world.engine.after(min(machine.plan.drain, machine.pool.drain_timeout), lambda: _drained(world, machine))
+    world.engine.after(min(machine.plan.drain, machine.pool.drain_timeout), lambda: _start_wipe(world, machine))
     world.engine.after(DELETION_OVERDUE.total_seconds() + 1, lambda: observe(world, machine))
 
 
-def _drained(world: State, machine: MachineRecord) -> None:
+def _start_wipe(world: State, machine: MachineRecord) -> None:
+    """Delete the infrastructure object, once the drain has ended and no pre-terminate hook is left."""
     draining = machine.deleting == "DrainingNode"
     if world.is_paused(machine) or (draining and not world.workload_reachable):
-        world.engine.after(RETRY, lambda: _drained(world, machine))
+        world.engine.after(RETRY, lambda: _start_wipe(world, machine))
         return
     if hooks(machine):
-        machine.deleting, machine.hooks_started = HELD, machine.hooks_started or world.wall()
+        machine.deleting = HELD
+        machine.hooks_started = machine.hooks_started or world.wall()
         observe(world, machine)
-        world.engine.after(RETRY, lambda: _drained(world, machine))
+        world.engine.after(RETRY, lambda: _start_wipe(world, machine))
         return
-    machine.deleting, machine.infrastructure.deleted = WIPING, world.wall()
+    machine.deleting = WIPING
+    machine.infrastructure.deleted = world.wall()
     machine.infrastructure.generation += 1
     world.touch(machine.infrastructure)
     machine.booted_at = None
     if machine.node is not None:
         machine.node.off = True
     observe(world, machine)
-    world.engine.after(machine.plan.shutdown, lambda: _wiped(world, machine))
+    world.engine.after(machine.plan.shutdown, lambda: _finish_wipe(world, machine))
 
 
-def _wiped(world: State, machine: MachineRecord) -> None:
+def _finish_wipe(world: State, machine: MachineRecord) -> None:
     if machine.deleting == WIPING and machine.plan.shutdown != NEVER:
-        _infrastructure_gone(world, machine)
+        _remove_infrastructure(world, machine)
 
 
-def _infrastructure_gone(world: State, machine: MachineRecord) -> None:
-    machine.infrastructure_gone, machine.deleting = True, "DeletingNode"
+def _remove_infrastructure(world: State, machine: MachineRecord) -> None:
+    machine.infrastructure_gone = True
+    machine.deleting = "DeletingNode"
     world.remove(machine.infrastructure)
     world.remove(machine.config)
     world.servers.release(machine)
     observe(world, machine)
-    world.engine.after(machine.plan.finalize, lambda: _gone(world, machine))
+    world.engine.after(machine.plan.finalize, lambda: _remove_machine(world, machine))
 
 
-def _gone(world: State, machine: MachineRecord) -> None:
+def _remove_machine(world: State, machine: MachineRecord) -> None:
     world.remove(machine)
     world.poke(machine.pool)

@@ -12,7 +12,7 @@ from guards.shared.naming import DELETE_MACHINE, SKIP_CHECKS, STABLE_CONTROL_PLA
 from guards.simulator.admission import DESIRED_REPLICAS
 from guards.simulator.back_off import back_off
 from guards.simulator.deletion import delete
-from guards.simulator.lifecycle import provision, stamp
+from guards.simulator.lifecycle import create_machine, provision
 from guards.simulator.records import MachineRecord, Pool, SetRecord
 from guards.simulator.rolling_update import Size, planned_replicas
 from guards.simulator.state import State
@@ -26,43 +26,44 @@ def reconcile_deployment(world: State, pool: Pool) -> None:
     """Reconcile a MachineDeployment, its MachineSets and their Machines once."""
     if world.is_paused(pool):
         pool.watched = None
-    elif (current := current_set(world, pool)) and not pool.paused and pool.strategy == "RollingUpdate":
-        _roll(world, pool, current)
+    else:
+        current = current_set(world, pool)
+        if current and not pool.paused and pool.strategy == "RollingUpdate":
+            _roll(world, pool, current)
     for machine_set in sets_of(world, pool):
         if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
             _scale(world, machine_set)
-            _update(world, machine_set, counters(machines_of(world, machine_set)))
+            _update_status(world, machine_set, counters(machines_of(world, machine_set)))
     if not world.is_paused(pool):
         _write_status(world, pool)
 
 
 def sets_of(world: State, pool: Pool) -> list[SetRecord]:
     """The MachineSets of a MachineDeployment, the oldest first."""
-    return [s for s in world.all("MachineSet") if isinstance(s, SetRecord) and s.deployment is pool]
+    return [record for record in world.all("MachineSet") if isinstance(record, SetRecord) and record.deployment is pool]
 
 
 def current_set(world: State, pool: Pool) -> SetRecord | None:
-    """Return the MachineSet that matches the MachineDeployment's template, after creating it or making it the latest
-    revision.
+    """Return the MachineSet with the MachineDeployment's template, after making it the latest revision.
 
     None if the admission policy rejects that write, or the controller is still backing off.
     """
     sets = sets_of(world, pool)
-    found = next((s for s in sets if s.template == pool.template), None)
+    current = next((machine_set for machine_set in sets if machine_set.template == pool.template), None)
     latest = max(map(_revision, sets), default=0)
-    if found and _revision(found) == latest:
-        return found
-    if _backs_off(world, pool, [_size(world, s) for s in sets]):
+    if current and _revision(current) == latest:
+        return current
+    if _backs_off(world, pool, [size_of(world, machine_set) for machine_set in sets]):
         return None
     if not world.admission.admits_current(pool, _set_name(pool)):
         back_off(world, pool)
         return None
     pool.watched = None
-    if found is None:
+    if current is None:
         return create_set(world, pool, 0)
-    found.annotations[REVISION] = str(latest + 1)
-    world.touch(found)
-    return found
+    current.annotations[REVISION] = str(latest + 1)
+    world.touch(current)
+    return current
 
 
 def _revision(machine_set: SetRecord) -> int:
@@ -77,9 +78,16 @@ def create_set(world: State, pool: Pool, replicas: int) -> SetRecord:
     name = _set_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
     machine_set = SetRecord(
-        kind="MachineSet", name=name, uid=world.uid("MachineSet", name), created=world.wall(), labels=labels,
-        owner=pool, deployment=pool, template=pool.template, replicas=replicas,
-    )  # fmt: skip
+        kind="MachineSet",
+        name=name,
+        uid=world.uid("MachineSet", name),
+        created=world.wall(),
+        labels=labels,
+        owner=pool,
+        deployment=pool,
+        template=pool.template,
+        replicas=replicas,
+    )
     machine_set.annotations[REVISION] = str(max(map(_revision, sets_of(world, pool)), default=0) + 1)
     machine_set.annotations[DESIRED_REPLICAS] = str(pool.replicas)
     world.add(machine_set)
@@ -88,7 +96,7 @@ def create_set(world: State, pool: Pool, replicas: int) -> SetRecord:
 
 def machines_of(world: State, machine_set: SetRecord) -> list[MachineRecord]:
     """Return the MachineSet's Machines, oldest first, including deleting ones."""
-    return [m for m in world.machines() if m.owner is machine_set]
+    return [machine for machine in world.machines() if machine.owner is machine_set]
 
 
 def _available(machines: list[MachineRecord]) -> int:
@@ -99,33 +107,27 @@ def _ready(machines: list[MachineRecord]) -> int:
     return sum(machine.ready() for machine in machines)
 
 
-def _size(world: State, machine_set: SetRecord) -> Size:
+def size_of(world: State, machine_set: SetRecord) -> Size:
     machines = machines_of(world, machine_set)
     return Size(machine_set.replicas, len(machines), _available(machines))
 
 
 def _roll(world: State, pool: Pool, current: SetRecord) -> None:
     """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
-    sets = [current, *(s for s in sets_of(world, pool) if s is not current)]
-    sizes = [_size(world, s) for s in sets]
+    sets = [current, *(machine_set for machine_set in sets_of(world, pool) if machine_set is not current)]
+    sizes = [size_of(world, machine_set) for machine_set in sets]
     if _backs_off(world, pool, sizes):
         return
     for machine_set, replicas in zip(sets, planned_replicas(pool, sizes[0], sizes[1:]), strict=True):
-        if (replicas, str(pool.replicas)) == (machine_set.replicas, machine_set.annotations.get(DESIRED_REPLICAS)):
+        is_annotated = machine_set.annotations.get(DESIRED_REPLICAS) == str(pool.replicas)
+        if replicas == machine_set.replicas and is_annotated:
             continue
-        if not world.admission.admits_replicas(machine_set, replicas, _ready(machines_of(world, machine_set))):
+        ready = _ready(machines_of(world, machine_set))
+        if not world.admission.admits_replicas(machine_set, replicas, ready):
             back_off(world, pool)
             return
         _set_replicas(world, machine_set, replicas)
     pool.failures = 0
-
-
-def first_to_lower(world: State, pool: Pool) -> SetRecord | None:
-    """Return the MachineSet whose scale-down the controller would attempt first. It stops at a rejected write."""
-    sets = sorted(sets_of(world, pool), key=lambda each: each.template != pool.template)
-    sizes = [_size(world, each) for each in sets]
-    planned = planned_replicas(pool, sizes[0], sizes[1:])
-    return next((each for each, replicas in zip(sets, planned, strict=True) if replicas < each.replicas), None)
 
 
 def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
@@ -142,7 +144,8 @@ def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
 
 def _set_replicas(world: State, machine_set: SetRecord, replicas: int) -> None:
     machine_set.annotations[DESIRED_REPLICAS] = str(machine_set.deployment.replicas)
-    machine_set.generation += replicas != machine_set.replicas
+    if replicas != machine_set.replicas:
+        machine_set.generation += 1
     machine_set.replicas = replicas
     machine_set.observed = machine_set.generation
     world.touch(machine_set)
@@ -150,15 +153,20 @@ def _set_replicas(world: State, machine_set: SetRecord, replicas: int) -> None:
 
 
 def _scale(world: State, machine_set: SetRecord) -> None:
+    """Delete the MachineSet's surplus Machines, or create the missing ones if its preflight checks pass."""
     machines = machines_of(world, machine_set)
-    for machine in deletion_order(machines)[: max(len(machines) - machine_set.replicas, 0)]:
+    surplus = max(len(machines) - machine_set.replicas, 0)
+    for machine in deletion_order(machines)[:surplus]:
         delete(world, machine)
-    blocked = _blocked(world, machine_set)
-    for _ in range(0 if blocked else machine_set.replicas - len(machines)):
-        provision(world, stamp(world, machine_set.deployment, machine_set.template, machine_set))
-    if machine_set.replicas > len(machines) and blocked:
+
+    missing = machine_set.replicas - len(machines)
+    failure = _preflight_failure(world, machine_set) if missing > 0 else None
+    if failure:
         world.engine.after(PREFLIGHT_RETRY, lambda: world.poke(machine_set.deployment))
-    _update(world, machine_set, {"blocked": blocked if blocked and machine_set.replicas > len(machines) else ""})
+    else:
+        for _ in range(missing):
+            provision(world, create_machine(world, machine_set.deployment, machine_set.template, machine_set))
+    _update_status(world, machine_set, {"blocked": failure or ""})
 
 
 def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
@@ -174,7 +182,8 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
             return 1, 0
         if not machine.node_seen or machine.conditions["NodeHealthy"].status == "False":
             return 2, 0
-        return 3, int(machine.created.timestamp()) * {"Oldest": 1, "Newest": -1}.get(machine.pool.deletion_order, 0)
+        direction = {"Oldest": 1, "Newest": -1}.get(machine.pool.deletion_order, 0)
+        return 3, direction * int(machine.created.timestamp())
 
     return sorted(machines, key=lambda machine: (rank(machine), machine.name))
 
@@ -184,7 +193,7 @@ def joins_during_an_upgrade(pool: Pool) -> bool:
     return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
 
 
-def _blocked(world: State, machine_set: SetRecord) -> str | None:
+def _preflight_failure(world: State, machine_set: SetRecord) -> str | None:
     """Return the message of the failing MachineSet preflight check, or None if Machines may be created.
 
     The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
@@ -196,7 +205,8 @@ def _blocked(world: State, machine_set: SetRecord) -> str | None:
             f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
             '("ControlPlaneIsStable" preflight check failed)'
         )
-    wanted, served = machine_set.template.version, control_plane.template.version
+    wanted = machine_set.template.version
+    served = control_plane.template.version
     if _minor(wanted) > _minor(served):
         return (
             f"MachineSet version ({wanted[1:]}) and ControlPlane version ({served[1:]}) do not conform to the "
@@ -217,18 +227,22 @@ def _minor(version: str) -> int:
 
 
 def _write_status(world: State, pool: Pool) -> None:
-    sets = sets_of(world, pool)
-    machines = [m for s in sets for m in machines_of(world, s)]
-    current = [m for s in sets if s.template == pool.template for m in machines_of(world, s)]
-    before = pool.observed
-    if not pool.failures:
+    machines = []
+    updated = 0
+    for machine_set in sets_of(world, pool):
+        members = machines_of(world, machine_set)
+        machines += members
+        if machine_set.template == pool.template:
+            updated += len(members)
+    observed_before = pool.observed
+    if not pool.failures:  # a failed reconcile leaves observedGeneration behind
         pool.observed = pool.generation
-    _update(world, pool, counters(machines) | {"updated": len(current)}, force=pool.observed != before)
+    _update_status(world, pool, counters(machines) | {"updated": updated}, force=pool.observed != observed_before)
 
 
 def counters(machines: list[MachineRecord]) -> dict[str, object]:
     """Return the replica counts of a pool or a MachineSet that has these machines."""
-    up_to_date = sum(m.conditions["UpToDate"].status == "True" for m in machines if "UpToDate" in m.conditions)
+    up_to_date = sum(machine.reports("UpToDate") for machine in machines)
     return {
         "replicas": len(machines),
         "ready": _ready(machines),
@@ -237,8 +251,8 @@ def counters(machines: list[MachineRecord]) -> dict[str, object]:
     }
 
 
-def _update(world: State, record: Pool | SetRecord, counts: dict[str, object], *, force: bool = False) -> None:
-    fresh = record.status | counts
-    if force or fresh != record.status:
-        record.status = fresh
+def _update_status(world: State, record: Pool | SetRecord, counts: dict[str, object], *, force: bool = False) -> None:
+    status = record.status | counts
+    if force or status != record.status:
+        record.status = status
         world.touch(record)

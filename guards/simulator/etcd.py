@@ -56,7 +56,8 @@ class Etcd:
         self.loss: Loss | None = None
         self.audited = True
         """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
-        self._uid, self._now = uid, now
+        self._uid = uid
+        self._now = now
         self._taken: set[str] = set()
         self._joined = 0
 
@@ -98,10 +99,13 @@ class Etcd:
 
     def promote(self, machine: MachineRecord) -> bool:
         """Promote the machine's member to voter, adding it first if needed. Return whether it is a voter now."""
-        member = self.member_of(machine) if self.join(machine) else None
-        if member is not None and self.has_quorum:
+        self.join(machine)
+        member = self.member_of(machine)
+        if member is None:
+            return False
+        if self.has_quorum:
             member.learner = False
-        return member is not None and not member.learner
+        return not member.learner
 
     def leave(self, machine: MachineRecord) -> bool:
         """Make the machine's etcd member leave gracefully, which requires it to be up. Return whether it is gone."""
@@ -118,15 +122,20 @@ class Etcd:
 
         This imitates the Talos control-plane provider (CACPPT), which audits the member list in the same way.
         """
-        for member in [m for m in self.members if self.audited and m.name and m.name not in names]:
-            self._remove(member)
+        if not self.audited:
+            return
+        for member in list(self.members):
+            if member.name and member.name not in names:
+                self._remove(member)
 
     def _remove(self, member: EtcdMember) -> bool:
-        active = sum(m.up for m in self.voters)
-        spared = 1 + (len(self.voters) - 1) // 2
-        costly = member.up and not member.learner
-        if not self.has_quorum or (costly and active - 1 < spared):
+        """Remove the member unless etcd refuses, as it does if the remaining voters would lack a quorum."""
+        if not self.has_quorum:
             return False
+        if member.up and not member.learner:
+            remaining = [voter for voter in self.voters if voter is not member]
+            if sum(voter.up for voter in remaining) < quorum(len(remaining)):
+                return False
         self.members.remove(member)
         return True
 
@@ -144,16 +153,13 @@ class Etcd:
             self.leader = next(member.id for member in voters if member.up)
 
     def take(self, machine: MachineRecord) -> None:
-        """Record that an API client is rebooting or deleting this machine, so that a later loss of quorum can be
-        attributed to the client.
-
-        Only healthy etcd voters are recorded.
-        """
+        """Record that an API client reboots or deletes a healthy voter, so that `lost_by` can blame the client."""
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
             self._taken.add(machine.uid)
 
     def give_back(self, machine: MachineRecord) -> None:
+        """Record that the machine is back from its reboot."""
         self._taken.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:

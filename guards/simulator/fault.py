@@ -1,7 +1,7 @@
 """The definition of a named fault: a failure injected during a pool's rollout to trigger a rule."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from guards.exits import Exit
 from guards.simulator import etcd_faults
@@ -45,7 +45,8 @@ class Stage:
 
     def meanwhile(self, minutes: float, action: Callable[[], object]) -> None:
         """Schedule `action` for `minutes` after the first replacement machine registers its Node."""
-        self.world.once(with_node(self.world, self.newcomer), lambda: self.world.engine.after(minutes * MINUTE, action))
+        has_node = with_node(self.world, self.newcomer)
+        self.world.once(has_node, lambda: self.world.engine.after(minutes * MINUTE, action))
 
 
 def newcomer(pool: str, replicas: int) -> str:
@@ -61,7 +62,7 @@ class Fault:
     summary: str
     expected: Exit
     """The exit code of a run with this fault on the example cluster."""
-    strike: Callable[[Stage], object]
+    inject: Callable[[Stage], object]
     """The function that injects the fault, called after the rollout starts and before the first poll."""
     rule: str = ""
     """The ID of the rule that the fault triggers, as shown in the log."""
@@ -75,10 +76,6 @@ class Fault:
     """True if the scenario first makes a new machine hang, and then injects this fault as well."""
     replicas: int = 0
     """The pool size that is needed to simulate this fault, or 0 if any size works."""
-
-    def under(self, parameters: Mapping[str, str]) -> "Fault":
-        """Return a copy of this fault whose simulated run uses the given run parameters."""
-        return replace(self, parameters=parameters)
 
     @property
     def needs_talos(self) -> bool:
@@ -94,7 +91,8 @@ class Fault:
         return self.summary + (f" [{self.rule}]" if self.rule else "")
 
     @property
-    def story(self) -> str:
+    def description(self) -> str:
+        """Return the label, preceded by the hanging machine if there is one."""
         return f"{HUNG}; {self.label}" if self.hung else self.label
 
 
@@ -110,7 +108,12 @@ def with_node(world: World, name: str) -> Callable[[], bool]:
 
 def in_etcd(world: World, name: str) -> Callable[[], bool]:
     """Return a predicate that is true once the named machine is an etcd voter or learner."""
-    return lambda: (machine := world.machine(name)) is not None and world.etcd.member_of(machine) is not None
+
+    def holds() -> bool:
+        machine = world.machine(name)
+        return machine is not None and world.etcd.member_of(machine) is not None
+
+    return holds
 
 
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:

@@ -28,7 +28,8 @@ def power_loss(world: World, name: str) -> None:
 def not_ready(world: World, name: str, message: str = "container runtime is down") -> None:
     """Make the machine's kubelet report NotReady, which Cluster API sees immediately."""
     machine, node = with_its_node(world, name)
-    node.status, node.message = "False", message
+    node.status = "False"
+    node.message = message
     lifecycle.observe(world, machine)
 
 
@@ -140,7 +141,7 @@ def break_infrastructure(world: World, name: str) -> None:
 def stray_control_plane(world: World) -> None:
     """Add a healthy orphaned Machine that has the control-plane label but no etcd member."""
     pool = world.control_plane
-    stray = lifecycle.stamp(world, pool, pool.template, pool)
+    stray = lifecycle.create_machine(world, pool, pool.template, pool)
     stray.owner = None
     lifecycle.settle(world, stray)
     world.etcd.leave(stray)
@@ -165,7 +166,8 @@ def resume(world: World, kind: str, name: str) -> None:
     """Unpause the object."""
     record = world.find(kind, name)
     assert record is not None, f"there is no {kind} {name}"
-    world.cluster.paused = False if record is world.cluster else world.cluster.paused
+    if record is world.cluster:
+        world.cluster.paused = False
     record.annotations.pop(PAUSED, None)
     world.touch(record)
     world.look_again()
@@ -188,8 +190,8 @@ def cut_management(simulation: "Simulation", seconds: float) -> None:
     """Make the management API unreachable for `seconds`, while the controllers keep running."""
     simulation.reachable = False
 
-    def back() -> None:
+    def reconnect() -> None:
         simulation.reachable = True
         simulation.resync()
 
-    simulation.engine.after(seconds, back)
+    simulation.engine.after(seconds, reconnect)

@@ -13,44 +13,57 @@ SPACING = 600
 """Seconds between the creation of two initial machines."""
 
 
-def found_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
+def create_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
     kind = "KubeadmControlPlane" if world.provider == KUBEADM else "TalosControlPlane"
     cluster = ClusterRecord(
-        kind="Cluster", name=name, uid=world.uid("Cluster", name), created=world.wall(), control_plane=control_plane,
-        control_plane_kind=kind, probe=Condition("True", "ProbeSucceeded", "", world.wall()),
-    )  # fmt: skip
+        kind="Cluster",
+        name=name,
+        uid=world.uid("Cluster", name),
+        created=world.wall(),
+        control_plane=control_plane,
+        control_plane_kind=kind,
+        probe=Condition("True", "ProbeSucceeded", "", world.wall()),
+    )
     cluster.labels["cluster.x-k8s.io/cluster-name"] = name
     world.add(cluster)
     return cluster
 
 
-def found_control_plane(world: State, replicas: int, version: str) -> Pool:
+def create_control_plane(world: State, replicas: int, version: str) -> Pool:
     template = replace(INITIAL, version=version)
-    pool = _pool(world, world.cluster.control_plane_kind, world.cluster.control_plane, replicas, template)
-    _settle(world, pool, pool)
+    pool = _create_pool(world, world.cluster.control_plane_kind, world.cluster.control_plane, replicas, template)
+    _create_machines(world, pool, pool)
     return pool
 
 
-def found_workers(world: State, workers: Mapping[str, int], version: str) -> None:
+def create_workers(world: State, workers: Mapping[str, int], version: str) -> None:
     """Create the initial MachineDeployments from a mapping of name to replicas."""
     for deployment, replicas in workers.items():
         template = replace(INITIAL, version=version, config=f"{deployment}-1")
-        pool = _pool(world, "MachineDeployment", deployment, replicas, template)
-        _settle(world, pool, create_set(world, pool, replicas))
+        pool = _create_pool(world, "MachineDeployment", deployment, replicas, template)
+        _create_machines(world, pool, create_set(world, pool, replicas))
 
 
-def _pool(world: State, kind: str, name: str, replicas: int, template: Template) -> Pool:
+def _create_pool(world: State, kind: str, name: str, replicas: int, template: Template) -> Pool:
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name}
     pool = Pool(
-        kind=kind, name=name, uid=world.uid(kind, name), created=world.wall(), labels=labels, owner=world.cluster,
-        replicas=replicas, template=template, bootstrap="KubeadmConfig" if world.provider == KUBEADM else "TalosConfig",
-    )  # fmt: skip
+        kind=kind,
+        name=name,
+        uid=world.uid(kind, name),
+        created=world.wall(),
+        labels=labels,
+        owner=world.cluster,
+        replicas=replicas,
+        template=template,
+        bootstrap="KubeadmConfig" if world.provider == KUBEADM else "TalosConfig",
+    )
     world.add(pool)
     world.add_templates(pool)
     return pool
 
 
-def _settle(world: State, pool: Pool, owner: Record) -> None:
+def _create_machines(world: State, pool: Pool, owner: Record) -> None:
+    """Fill the pool with Ready machines. Their ages differ, because controllers replace the oldest first."""
     for _ in range(pool.replicas):
         world.engine.seconds += SPACING
-        lifecycle.settle(world, lifecycle.stamp(world, pool, pool.template, owner))
+        lifecycle.settle(world, lifecycle.create_machine(world, pool, pool.template, owner))

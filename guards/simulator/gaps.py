@@ -9,10 +9,18 @@ CONDITIONS = "conditions"
 def cut(wire: Object, missing: frozenset[str], capi: str) -> Object:
     """Return the API object without the `missing` parts of its status."""
     status = dict(wire.get("status", {}))
-    new = status if capi == "v1beta2" else dict(status.get("v1beta2", {}))
-    new["conditions"] = [c for c in new.get("conditions", []) if c["type"] not in missing]
-    if CONDITIONS in missing or not new["conditions"]:
-        del new["conditions"]
-    if capi != "v1beta2":
-        status["v1beta2"] = new
-    return wire | {"status": {key: value for key, value in status.items() if key not in missing - {CONDITIONS}}}
+    if capi == "v1beta2":
+        status = _without_conditions(status, missing)
+    else:
+        status["v1beta2"] = _without_conditions(status.get("v1beta2", {}), missing)
+    for field in missing - {CONDITIONS}:
+        status.pop(field, None)
+    return wire | {"status": status}
+
+
+def _without_conditions(status: Object, missing: frozenset[str]) -> Object:
+    remaining = [condition for condition in status.get("conditions", []) if condition["type"] not in missing]
+    status = status | {"conditions": remaining}
+    if CONDITIONS in missing or not remaining:
+        del status["conditions"]
+    return status

@@ -17,14 +17,17 @@ from guards.simulator.deletion import delete
 from guards.simulator.etcd import quorum
 from guards.simulator.kubeadm_conditions import COMPONENTS_HEALTHY, inspect_machines
 from guards.simulator.kubeadm_status import write_status
-from guards.simulator.lifecycle import has_lost_contact, provision, stamp
+from guards.simulator.lifecycle import create_machine, has_lost_contact, provision
 from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import State
 
-DELETION_RETRY, PREFLIGHT_RETRY, UNHEALTHY_RETRY = 30.0, 15.0, 20.0
-"""Seconds until the next reconcile: during a deletion, after failed preflight checks, and while a pod is unhealthy."""
-RATE_LIMIT, PREFLIGHT_RATE_LIMIT = 1.0, 5.0
-"""The shortest time between two reconciles, in seconds: normally, and after failed preflight checks."""
+# Seconds until the next reconcile: during a deletion, after failed preflight checks, and while a pod is unhealthy.
+DELETION_RETRY = 30.0
+PREFLIGHT_RETRY = 15.0
+UNHEALTHY_RETRY = 20.0
+# The fewest seconds between two reconciles: normally, and after failed preflight checks.
+RATE_LIMIT = 1.0
+PREFLIGHT_RATE_LIMIT = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +102,7 @@ def _scale_up(world: State, pool: Pool, machines: list[MachineRecord]) -> Result
     """Create a Machine, once all existing ones are healthy (scaleUpControlPlane)."""
     if waits_for := _preflight(machines):
         return Result(retry_after=PREFLIGHT_RETRY, waits_for=waits_for)
-    created = stamp(world, pool, pool.template, pool)
+    created = create_machine(world, pool, pool.template, pool)
     add_hooks(world, [created], KUBEADM_HOOK)
     provision(world, created)
     return Result()
@@ -159,10 +162,11 @@ def _keeps_quorum(world: State, victim: MachineRecord) -> bool:
     staying = [member for member in world.etcd.members if member.machine is not victim]
     if any(member.learner for member in staying):
         return False
-    unhealthy = [m for m in staying if world.exists(m.machine) and not _reports(m.machine, ETCD_MEMBER)]
+    machines = [member.machine for member in staying if world.exists(member.machine)]
+    unhealthy = [machine for machine in machines if not machine.reports(ETCD_MEMBER)]
     return len(staying) - len(unhealthy) >= quorum(len(staying))
 
 
 def _reports(machine: MachineRecord, *types: str) -> bool:
     """Return whether the Machine has all these conditions, and all are True."""
-    return all(type_ in machine.conditions and machine.conditions[type_].status == "True" for type_ in types)
+    return all(machine.reports(type_) for type_ in types)

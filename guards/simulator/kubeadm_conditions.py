@@ -20,8 +20,9 @@ from guards.simulator.lifecycle import has_lost_contact, observe
 from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import State
 
-ETCD_HEALTHY, COMPONENTS_HEALTHY = "EtcdClusterHealthy", "ControlPlaneComponentsHealthy"
-DELETING = ("False", "Deleting", "Machine is deleting")
+ETCD_HEALTHY = "EtcdClusterHealthy"
+COMPONENTS_HEALTHY = "ControlPlaneComponentsHealthy"
+DELETING = Verdict("False", "Deleting", "Machine is deleting")
 
 
 def inspect_machines(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
@@ -44,18 +45,19 @@ def inspect_machines(world: State, pool: Pool, machines: list[MachineRecord]) ->
 
 def set_conditions(world: State, pool: Pool, verdicts: dict[str, Verdict]) -> None:
     """Write these conditions of the KubeadmControlPlane for its current generation, and keep the others."""
-    fresh = pool.conditions | transition(pool.conditions, verdicts, world.wall())
+    conditions = pool.conditions | transition(pool.conditions, verdicts, world.wall())
     generations = pool.condition_generations | dict.fromkeys(verdicts, pool.generation)
-    if (fresh, generations) != (pool.conditions, pool.condition_generations):
-        pool.conditions, pool.condition_generations = fresh, generations
+    if (conditions, generations) != (pool.conditions, pool.condition_generations):
+        pool.conditions = conditions
+        pool.condition_generations = generations
         world.touch(pool)
 
 
 def _write(world: State, machine: MachineRecord, verdicts: dict[str, Verdict]) -> None:
     """Write conditions of a Machine. Its Ready condition follows later, because another controller computes it."""
-    fresh = machine.conditions | transition(machine.conditions, verdicts, world.wall())
-    if fresh != machine.conditions:
-        machine.conditions = fresh
+    conditions = machine.conditions | transition(machine.conditions, verdicts, world.wall())
+    if conditions != machine.conditions:
+        machine.conditions = conditions
         world.touch(machine)
         world.poke(machine.pool)
         world.engine.after(machine.plan.notice, lambda: observe(world, machine))
@@ -79,8 +81,9 @@ def _static_pods(machine: MachineRecord) -> dict[str, Verdict]:
 
     A Node that is NotReady does not affect them. They are Unknown only if the kubelet is silent.
     """
-    node, everything = machine.node, (NODE_LABELS, *STATIC_PODS)
-    labelled = {NODE_LABELS: ("True", "Set", "")}
+    node = machine.node
+    everything = (NODE_LABELS, *STATIC_PODS)
+    labelled = {NODE_LABELS: Verdict("True", "Set")}
     if machine.deleted:
         has_node = node is not None and machine.node_seen and not node.removed
         return dict.fromkeys(everything, DELETING) | (labelled if has_node else {})
@@ -93,10 +96,10 @@ def _static_pods(machine: MachineRecord) -> dict[str, Verdict]:
     if node.off:
         return {}  # nothing updates the status of the pods until Kubernetes notices the silence
     if not machine.booted:
-        starting = ("False", "Provisioning", "Waiting for startup or readiness probes")
+        starting = Verdict("False", "Provisioning", "Waiting for startup or readiness probes")
         return labelled | dict.fromkeys(STATIC_PODS, starting)
-    failed = {ETCD_POD: ("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
-    return labelled | dict.fromkeys(STATIC_PODS, ("True", "Running", "")) | failed
+    failed = {ETCD_POD: Verdict("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
+    return labelled | dict.fromkeys(STATIC_PODS, Verdict("True", "Running")) | failed
 
 
 def _etcd_member(world: State, machine: MachineRecord) -> Verdict:
@@ -106,7 +109,7 @@ def _etcd_member(world: State, machine: MachineRecord) -> Verdict:
     """
     member = world.etcd.member_of(machine)
     if machine.node_seen and member is None and world.etcd.has_quorum:
-        return "False", "NotHealthy", f"Etcd doesn't have an etcd member for Node {machine.node_seen}"
+        return Verdict("False", "NotHealthy", f"Etcd doesn't have an etcd member for Node {machine.node_seen}")
     if machine.deleted:
         return DELETING
     if not machine.node_seen:
@@ -114,14 +117,15 @@ def _etcd_member(world: State, machine: MachineRecord) -> Verdict:
     if member is None or not world.etcd.has_quorum:
         return _not_inspected("Failed to get etcd members: context deadline exceeded")
     if member.learner:
-        return "False", "NotHealthy", "Waiting for learner etcd member to be promoted"
-    if alarms := [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]:
-        return "False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}"
-    return "True", "Healthy", ""
+        return Verdict("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
+    alarms = [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]
+    if alarms:
+        return Verdict("False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}")
+    return Verdict("True", "Healthy")
 
 
 def _not_inspected(message: str) -> Verdict:
-    return "Unknown", "InspectionFailed", message
+    return Verdict("Unknown", "InspectionFailed", message)
 
 
 def _members_without_machine(world: State, machines: list[MachineRecord]) -> list[str]:
@@ -137,18 +141,21 @@ def _summary(machines: list[MachineRecord], types: tuple[str, ...], errors: list
     for machine in machines:
         unmet = {}
         for type_ in types:
-            found = machine.conditions.get(type_)
             # A machine that has no providerID yet does not make the summary Unknown.
-            if found and (found.status == "False" or (found.status == "Unknown" and machine.infrastructure_ready)):
-                statuses.add(found.status)
-                unmet[type_] = found.message
+            is_unknown = machine.reports(type_, "Unknown") and machine.infrastructure_ready
+            if is_unknown or machine.reports(type_, "False"):
+                statuses.add(machine.conditions[type_].status)
+                unmet[type_] = machine.conditions[type_].message
         if unmet:
             message = "\n".join(f"  {line}" for line in component_lines(unmet))
             names_by_message.setdefault(message, []).append(machine.name)
-    lines = [
-        f"* {'Machines' if len(names) > 1 else 'Machine'} {', '.join(names)}:\n{message}"
-        for message, names in names_by_message.items()
-    ]
+
+    lines = []
+    for message, names in names_by_message.items():
+        noun = "Machines" if len(names) > 1 else "Machine"
+        lines.append(f"* {noun} {', '.join(names)}:\n{message}")
     if "False" in statuses:
-        return "False", "NotHealthy", "\n".join(lines + errors)
-    return ("Unknown", "HealthUnknown", "\n".join(lines)) if statuses else ("True", "Healthy", "")
+        return Verdict("False", "NotHealthy", "\n".join(lines + errors))
+    if statuses:
+        return Verdict("Unknown", "HealthUnknown", "\n".join(lines))
+    return Verdict("True", "Healthy")

@@ -20,28 +20,32 @@ def write_status(
     """
     progress = {"RollingOut": _rolling_out(machines), "ScalingUp": _scaling_up(pool, machines, waits_for)}
     set_conditions(world, pool, progress)
-    fresh = counters(machines) | {"version": lowest_version(pool, machines)}
+    status = counters(machines) | {"version": lowest_version(pool, machines)}
     observed = pool.observed if failed else pool.generation
-    if (fresh, observed) != (pool.status, pool.observed):
-        pool.status, pool.observed = fresh, observed
+    if (status, observed) != (pool.status, pool.observed):
+        pool.status = status
+        pool.observed = observed
         world.touch(pool)
     copy_to_cluster(world, pool, machines)
 
 
 def _rolling_out(machines: list[MachineRecord]) -> Verdict:
-    found = [machine.conditions["UpToDate"] for machine in machines if "UpToDate" in machine.conditions]
-    messages = [each.message for each in found if each.status == "False"]
-    if not messages:
-        return "False", "NotRollingOut", ""
-    reasons = {line for message in messages for line in message.splitlines()}
+    outdated = [machine for machine in machines if machine.reports("UpToDate", "False")]
+    if not outdated:
+        return Verdict("False", "NotRollingOut")
+    reasons = set()
+    for machine in outdated:
+        reasons.update(machine.conditions["UpToDate"].message.splitlines())
     ordered = sorted(reasons, key=lambda line: (not line.startswith("* Version"), line))
-    return "True", "RollingOut", "\n".join((f"Rolling out {len(messages)} not up-to-date replicas", *ordered))
+    return Verdict("True", "RollingOut", "\n".join((f"Rolling out {len(outdated)} not up-to-date replicas", *ordered)))
 
 
 def _scaling_up(pool: Pool, machines: list[MachineRecord], waits_for: tuple[str, ...]) -> Verdict:
     if len(machines) >= pool.replicas:
-        return "False", "NotScalingUp", ""
+        return Verdict("False", "NotScalingUp")
     message = f"Scaling up from {len(machines)} to {pool.replicas} replicas"
     if waits_for:
-        message += " is blocked because:" + "".join(f"\n* waiting for {what} to become healthy" for what in waits_for)
-    return "True", "ScalingUp", message
+        message += " is blocked because:"
+        for component in waits_for:
+            message += f"\n* waiting for {component} to become healthy"
+    return Verdict("True", "ScalingUp", message)

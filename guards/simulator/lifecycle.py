@@ -11,7 +11,7 @@ from guards.simulator.conditions import (
     MIN_READY,
     Verdict,
     connection_down,
-    kept,
+    last_node_verdicts,
     machine_conditions,
     node_verdicts,
     transition,
@@ -30,18 +30,29 @@ RETRY = 10.0
 """Seconds until a controller or a starting etcd member retries a failed operation."""
 
 
-def stamp(world: State, pool: Pool, template: Template, owner: Record) -> MachineRecord:
+def create_machine(world: State, pool: Pool, template: Template, owner: Record) -> MachineRecord:
     """Create a Machine with its bootstrap configuration and infrastructure machine. No server is assigned yet."""
     name = world.next_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name} | _role_labels(pool, owner)
-    alone = pool.kind != "TalosControlPlane"  # Cluster API gives all three objects one name, CACPPT does not
-    config = world.record(pool.bootstrap, name if alone else f"{name}-config", labels)
-    infrastructure = world.record("MetalMachine", name if alone else f"{name}-metal", labels)
+    # Cluster API gives all three objects one name. The Talos control-plane provider does not.
+    shares_name = pool.kind != "TalosControlPlane"
+    config = world.record(pool.bootstrap, name if shares_name else f"{name}-config", labels)
+    infrastructure = world.record("MetalMachine", name if shares_name else f"{name}-metal", labels)
     machine = MachineRecord(
-        kind="Machine", name=name, uid=world.uid("Machine", name), created=world.wall(), labels=labels, owner=owner,
-        pool=pool, template=template, plan=world.plans.get(name) or world.usual_plan(name),
-        config=config, infrastructure=infrastructure, observed=0, hostname=name,
-    )  # fmt: skip
+        kind="Machine",
+        name=name,
+        uid=world.uid("Machine", name),
+        created=world.wall(),
+        labels=labels,
+        owner=owner,
+        pool=pool,
+        template=template,
+        plan=world.plans.get(name) or world.usual_plan(name),
+        config=config,
+        infrastructure=infrastructure,
+        observed=0,
+        hostname=name,
+    )
     config.owner = infrastructure.owner = machine
     for record in (config, infrastructure, machine):
         world.add(record)
@@ -56,64 +67,73 @@ def _role_labels(pool: Pool, owner: Record) -> dict[str, str]:
 
 def provision(world: State, machine: MachineRecord) -> None:
     """Start provisioning a new Machine as soon as its pool has a free server."""
-    _then(world, machine, machine.plan.notice, lambda: _noticed(world, machine))
+    _schedule(world, machine, machine.plan.notice, _start_bootstrap)
     world.servers.claim(machine)
 
 
 def power_on(world: State, machine: MachineRecord) -> None:
     """Install and boot a machine that has been assigned a server."""
     plan = machine.plan
-    _then(world, machine, plan.notice + plan.bootstrap + plan.provision, lambda: _provisioned(world, machine))
+    _schedule(world, machine, plan.notice + plan.bootstrap + plan.provision, _start_kernel)
 
 
-def _then(world: State, machine: MachineRecord, seconds: float, step: Callable[[], None]) -> None:
+def _schedule(
+    world: State, machine: MachineRecord, seconds: float, step: Callable[[State, MachineRecord], None]
+) -> None:
     """Schedule the next startup step, which is skipped if the machine is deleted or rebooted first."""
     boots = machine.boots
-    world.engine.after(seconds, lambda: None if machine.deleted or machine.boots != boots else step())
+
+    def run_step() -> None:
+        if not machine.deleted and machine.boots == boots:
+            step(world, machine)
+
+    world.engine.after(seconds, run_step)
 
 
-def _noticed(world: State, machine: MachineRecord) -> None:
+def _start_bootstrap(world: State, machine: MachineRecord) -> None:
     observe(world, machine)
-    _then(world, machine, machine.plan.bootstrap, lambda: _bootstrapped(world, machine))
+    _schedule(world, machine, machine.plan.bootstrap, _finish_bootstrap)
 
 
-def _bootstrapped(world: State, machine: MachineRecord) -> None:
+def _finish_bootstrap(world: State, machine: MachineRecord) -> None:
     machine.bootstrap_ready = True
     world.touch(machine.config)
     observe(world, machine)
 
 
-def _provisioned(world: State, machine: MachineRecord) -> None:
-    machine.infrastructure_ready, machine.booted_at = True, world.now()
+def _start_kernel(world: State, machine: MachineRecord) -> None:
+    machine.infrastructure_ready = True
+    machine.booted_at = world.now()
     world.touch(machine.infrastructure)
     observe(world, machine)
-    _then(world, machine, machine.plan.boot, lambda: _joined(world, machine))
+    _schedule(world, machine, machine.plan.boot, _register_node)
 
 
-def _joined(world: State, machine: MachineRecord) -> None:
+def _register_node(world: State, machine: MachineRecord) -> None:
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine))
     observe(world, machine)
     if machine.pool.scope == "control-plane":
         world.etcd.join(machine)
-    _then(world, machine, machine.plan.settle, lambda: _settled(world, machine))
-    _then(world, machine, machine.plan.ready, lambda: _ready(world, machine))
+    _schedule(world, machine, machine.plan.settle, _finish_boot)
+    _schedule(world, machine, machine.plan.ready, _become_ready)
 
 
 def _boot_id(world: State, machine: MachineRecord) -> str:
     return world.uid("boot", f"{machine.name}/{machine.boots}" if machine.boots else machine.name)
 
 
-def _settled(world: State, machine: MachineRecord) -> None:
+def _finish_boot(world: State, machine: MachineRecord) -> None:
     if machine.pool.scope == "control-plane" and not world.etcd.promote(machine):
-        _then(world, machine, RETRY, lambda: _settled(world, machine))
+        _schedule(world, machine, RETRY, _finish_boot)
         return
     machine.booted = True
     world.poke(machine.pool)
 
 
-def _ready(world: State, machine: MachineRecord) -> None:
+def _become_ready(world: State, machine: MachineRecord) -> None:
     if machine.node is not None and not machine.node.off and machine.plan.ready != NEVER:
-        machine.node.status, machine.node.message = "True", ""
+        machine.node.status = "True"
+        machine.node.message = ""
     observe(world, machine)
 
 
@@ -131,10 +151,11 @@ def settle(world: State, machine: MachineRecord) -> None:
 def reboot(world: State, machine: MachineRecord) -> None:
     """Reboot the machine: it is offline for a while, then boots again. This fixes it unless it is in `world.broken`."""
     machine.boots += 1
-    machine.away, machine.booted = True, False
+    machine.away = True
+    machine.booted = False
     world.reboots.setdefault(machine.uid, []).append(world.now())
     lose_node(world, machine)
-    _then(world, machine, machine.plan.reboot, lambda: _returned(world, machine))
+    _schedule(world, machine, machine.plan.reboot, _return_from_reboot)
 
 
 def lose_node(world: State, machine: MachineRecord) -> None:
@@ -142,32 +163,35 @@ def lose_node(world: State, machine: MachineRecord) -> None:
     world.poke(machine.pool)
     if machine.node is not None:
         machine.node.off = True
-        world.engine.after(NODE_GRACE, lambda: _silent(world, machine))
+        world.engine.after(NODE_GRACE, lambda: _mark_node_unknown(world, machine))
 
 
-def _silent(world: State, machine: MachineRecord) -> None:
+def _mark_node_unknown(world: State, machine: MachineRecord) -> None:
     if machine.node is not None and machine.node.off:
-        machine.node.status, machine.node.message = "Unknown", "Kubelet stopped posting node status."
+        machine.node.status = "Unknown"
+        machine.node.message = "Kubelet stopped posting node status."
         observe(world, machine)
 
 
-def _returned(world: State, machine: MachineRecord) -> None:
+def _return_from_reboot(world: State, machine: MachineRecord) -> None:
     if not machine.away:
         return  # the machine lost power during the reboot
-    machine.away, machine.etcd_stopped, machine.booted_at = False, False, world.now()
+    machine.away = False
+    machine.etcd_stopped = False
+    machine.booted_at = world.now()
     world.etcd.give_back(machine)
     healed = machine.name not in world.broken
     if healed:
         machine.plan = machine.plan.healed(world.usual_plan(machine.name))
     if machine.node is None:
-        _then(world, machine, machine.plan.boot, lambda: _joined(world, machine))
+        _schedule(world, machine, machine.plan.boot, _register_node)
         return
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine), removed=machine.node.removed)
     world.touch(machine)  # at least the boot ID has changed
     observe(world, machine)
-    _then(world, machine, machine.plan.settle, lambda: _settled(world, machine))
+    _schedule(world, machine, machine.plan.settle, _finish_boot)
     if healed:
-        _then(world, machine, machine.plan.ready, lambda: _ready(world, machine))
+        _schedule(world, machine, machine.plan.ready, _become_ready)
 
 
 def observe(world: State, machine: MachineRecord) -> None:
@@ -175,7 +199,7 @@ def observe(world: State, machine: MachineRecord) -> None:
     if not world.exists(machine):
         return
     if world.is_paused(machine):
-        paused = transition(machine.conditions, {"Paused": ("True", "Paused", "")}, world.wall())
+        paused = transition(machine.conditions, {"Paused": Verdict("True", "Paused")}, world.wall())
         if machine.conditions and machine.conditions.get("Paused") != paused["Paused"]:
             machine.conditions = machine.conditions | paused
             world.touch(machine)
@@ -183,14 +207,16 @@ def observe(world: State, machine: MachineRecord) -> None:
     if world.engine.seconds < machine.lag_until:
         return  # `hold_back` has scheduled another update for when the lag ends
     verdicts = machine_conditions(machine, world.wall(), _node_verdicts(world, machine))
-    fresh = transition(machine.conditions, verdicts, world.wall())
-    seen = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
-    if (fresh, seen, machine.generation) == (machine.conditions, machine.node_seen, machine.observed):
+    conditions = transition(machine.conditions, verdicts, world.wall())
+    node_name = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
+    if (conditions, node_name, machine.generation) == (machine.conditions, machine.node_seen, machine.observed):
         return
-    if seen and not machine.node_seen:
+    if node_name and not machine.node_seen:
         machine.node_seen_at = world.wall()
-    machine.conditions, machine.node_seen, machine.observed = fresh, seen, machine.generation
-    if fresh["Available"].reason == MIN_READY:
+    machine.conditions = conditions
+    machine.node_seen = node_name
+    machine.observed = machine.generation
+    if conditions["Available"].reason == MIN_READY:
         world.engine.after(machine.pool.min_ready + 1, lambda: observe(world, machine))
     world.touch(machine)
     world.poke(machine.pool)
@@ -205,7 +231,8 @@ def _node_verdicts(world: State, machine: MachineRecord) -> tuple[Verdict, Verdi
     lost_at = world.cluster.contact_lost_at
     if lost_at is None:
         return node_verdicts(machine)
-    if not has_lost_contact(world) and (last := kept(machine)) is not None:
+    last = last_node_verdicts(machine)
+    if last is not None and not has_lost_contact(world):
         return last
     return connection_down(lost_at)
 

@@ -21,9 +21,14 @@ def install(world: State) -> None:
     """Create the simulated RolloutPermit, without a status, and enable the admission policy's binding."""
     name = permit_name(world.cluster.name)
     record = Stored(
-        kind=ROLLOUT_PERMIT.name, name=name, uid=world.uid(ROLLOUT_PERMIT.name, f"{name}/{world.version}"),
-        created=world.wall(), labels=dict(world.cluster.labels), namespace=world.namespace, body={},
-    )  # fmt: skip
+        kind=ROLLOUT_PERMIT.name,
+        name=name,
+        uid=world.uid(ROLLOUT_PERMIT.name, f"{name}/{world.version}"),
+        created=world.wall(),
+        labels=dict(world.cluster.labels),
+        namespace=world.namespace,
+        body={},
+    )
     world.add(record)
     world.admission.store(record.version, {})
     world.admission.bound = True
@@ -32,28 +37,35 @@ def install(world: State) -> None:
 def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) -> Stored:
     """Apply a status update to the simulated RolloutPermit, after checking its version, the schema and admission."""
     stored.check_update(ROLLOUT_PERMIT, ROLLOUT_PERMIT.versions[0], record, body)
-    new = body.get("status") or {}
-    _validate(record, new)
-    world.admission.check_status(new, record.body.get("status") or {})
+    status = body.get("status") or {}
+    _validate(record, status)
+    world.admission.check_status(status, record.body.get("status") or {})
     if dry_run:
-        return replace(record, body={"status": new})
-    write_status(world, record, new)
+        return replace(record, body={"status": status})
+    write_status(world, record, status)
     return record
 
 
-def _validate(record: Stored, new: Object) -> None:
-    what = f"{record.kind} {record.name}"
-    if unknown := new.keys() - STATUS_FIELDS:
-        raise Invalid(f'{what}: unknown field "status.{min(unknown)}"')
-    entries = [(entry.get("kind"), entry, {"kind", "name", "uid"}) for entry in new.get("permits") or []]
-    entries += [(key.split("/")[0], entry, {"by", "reason"}) for key, entry in (new.get("overrides") or {}).items()]
-    for kind, entry, required in entries:
-        if missing := required.union(("generation", "floor") if kind == "MachineSet" else ()) - entry.keys():
-            raise Invalid(f"{what}: {entry}: {min(missing)}: Required value")
+def _validate(record: Stored, status: Object) -> None:
+    """Raise Invalid for an unknown or a missing field, as the CRD's schema does."""
+    if unknown := status.keys() - STATUS_FIELDS:
+        raise Invalid(f'{record.kind} {record.name}: unknown field "status.{min(unknown)}"')
+    for permit in status.get("permits") or []:
+        _require_fields(record, permit, permit.get("kind"), {"kind", "name", "uid"})
+    for target, override in (status.get("overrides") or {}).items():
+        _require_fields(record, override, target.partition("/")[0], {"by", "reason"})
 
 
-def write_status(world: State, record: Stored, new: Object) -> None:
-    if new != record.body.get("status"):
-        record.body = {"status": deepcopy(new)}
+def _require_fields(record: Stored, entry: Object, target_kind: str, required: set[str]) -> None:
+    if target_kind == "MachineSet":
+        required = required | {"generation", "floor"}
+    if missing := required - entry.keys():
+        raise Invalid(f"{record.kind} {record.name}: {entry}: {min(missing)}: Required value")
+
+
+def write_status(world: State, record: Stored, status: Object) -> None:
+    """Store the status without validation. A write that changes nothing keeps the resourceVersion."""
+    if status != record.body.get("status"):
+        record.body = {"status": deepcopy(status)}
         world.touch(record)
-        world.admission.store(record.version, new)
+        world.admission.store(record.version, status)

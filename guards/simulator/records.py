@@ -114,6 +114,8 @@ class Pool(Record):
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class SetRecord(Record):
+    """A MachineSet."""
+
     deployment: Pool
     template: Template
     replicas: int
@@ -171,6 +173,8 @@ class Apid:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class MachineRecord(Record):
+    """A Machine, with both the true state of its host and what Cluster API has seen of it."""
+
     pool: Pool
     template: Template
     plan: Plan
@@ -237,10 +241,14 @@ class MachineRecord(Record):
     def up_to_date(self) -> bool:
         return self.template == self.pool.template
 
+    def reports(self, condition_type: str, status: str = "True") -> bool:
+        """Return whether the Machine has this condition, with this status."""
+        condition = self.conditions.get(condition_type)
+        return condition is not None and condition.status == status
+
     def ready(self) -> bool:
         """Return whether the API reports the Machine as Ready, which may differ from its true state."""
-        condition = self.conditions.get("Ready")
-        return condition is not None and condition.status == "True"
+        return self.reports("Ready")
 
     def available(self) -> bool:
         """Return whether the API reports the Machine as Ready for at least minReadySeconds."""

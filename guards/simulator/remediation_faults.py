@@ -13,39 +13,47 @@ from guards.simulator import faults
 from guards.simulator.fault import Fault, Stage, hang_at_birth
 from guards.simulator.records import RebootFault
 
-TWO = {"maxConcurrentUnavailable": "2"}
+BUDGET_OF_TWO = {"maxConcurrentUnavailable": "2"}
 """Run parameters that let the run continue with two machines down."""
 
-Twist = Callable[[Stage], Callable[[], object]]
+SecondFault = Callable[[Stage], Callable[[], object]]
 """A function that prepares a second fault, to be injected while a new machine hangs.
 
 It picks the machine to affect, and returns another function that injects the fault when called.
 """
 
 
-def heals(stage: Stage) -> None:
+def hang_until_reboot(stage: Stage) -> None:
     hang_at_birth(stage.world, stage.newcomer, heals=True)
 
 
-def broken(stage: Stage) -> None:
+def hang_for_good(stage: Stage) -> None:
     hang_at_birth(stage.world, stage.newcomer, heals=False)
 
 
-def hung(twist: Twist, minutes: float = 1) -> Callable[[Stage], None]:
-    """Return a simulated fault that makes the new machine hang and later injects a second fault, `twist`.
+def hang_and(second_fault: SecondFault) -> Callable[[Stage], None]:
+    """Return a fault in which the new machine hangs, and a second fault follows a minute after its Node appears."""
 
-    The second fault occurs `minutes` minutes after the machine's Node has registered.
-    """
+    def inject(stage: Stage) -> None:
+        hang_until_reboot(stage)
+        stage.meanwhile(1, second_fault(stage))
 
-    def strike(stage: Stage) -> None:
-        heals(stage)
-        stage.meanwhile(minutes, twist(stage))
-
-    return strike
+    return inject
 
 
-def _hook_beside(stage: Stage) -> Callable[[], None]:
-    world, name = stage.world, stage.neighbour
+def on_newcomer(fault: Callable[..., None], *arguments: object) -> SecondFault:
+    """Apply a function of `faults` to the machine that hangs."""
+    return lambda stage: partial(fault, stage.world, stage.newcomer, *arguments)
+
+
+def on_neighbour(fault: Callable[..., None], *arguments: object) -> SecondFault:
+    """Apply a function of `faults` or `etcd_faults` to another machine of the pool."""
+    return lambda stage: partial(fault, stage.world, stage.neighbour, *arguments)
+
+
+def _delete_neighbour_with_hook(stage: Stage) -> Callable[[], None]:
+    world = stage.world
+    name = stage.neighbour
 
     def delete() -> None:
         faults.hook(world, name)
@@ -54,123 +62,177 @@ def _hook_beside(stage: Stage) -> Callable[[], None]:
     return delete
 
 
-def _orphan(stage: Stage) -> Callable[[], None]:
+def _add_orphan(stage: Stage) -> Callable[[], None]:
     return partial(faults.stray_control_plane, stage.world)
 
 
-def _down_before(stage: Stage) -> None:
+def _hang_before_the_run(stage: Stage) -> None:
     """Hang the replacement machine, and let more than `stuckAfter` pass before the run starts."""
-    heals(stage)
+    hang_until_reboot(stage)
     stage.world.advance(stage.stuck_after + 45 * 60)
 
 
-def _unreachable(stage: Stage) -> None:
+def _hang_during_an_outage(stage: Stage) -> None:
     """Simulate a new machine that hangs, and an outage of the management cluster's API at the same time.
 
     The API comes back 30 s after the machine has been down for `stuckAfter`, the time after which it counts as stuck.
     """
-    heals(stage)
-    away = min(stage.stuck_after, 8 * 60)
-    stage.meanwhile((stage.stuck_after - away) / 60, partial(faults.cut_management, stage.world, away + 30))
-
-
-def _without_infrastructure(stage: Stage) -> None:
-    broken(stage)
-    stage.meanwhile(1, partial(faults.break_infrastructure, stage.world, stage.newcomer))
-
-
-def _annotated(key: str) -> Twist:
-    return lambda stage: partial(faults.annotate, stage.world, stage.newcomer, key)
-
-
-def _updating(stage: Stage) -> Callable[[], None]:
-    return partial(faults.annotate, stage.world, stage.neighbour, UPDATE_IN_PROGRESS)
-
-
-def _held(stage: Stage) -> Callable[[], None]:
-    return partial(faults.annotate_cluster, stage.world, HOLD_ANNOTATION, "the disks are being swapped")
-
-
-def _restored(stage: Stage) -> Callable[[], None]:
-    return lambda: setattr(stage.world, "restored", "a resourceVersion went back from 5000 to 1200")
-
-
-def _lease_taken(stage: Stage) -> Callable[[], None]:
-    return partial(
-        faults.edit_lease, stage.world, lease_name(stage.world.cluster.name), holderIdentity="argo/argo/another-run/1"
+    hang_until_reboot(stage)
+    outage_seconds = min(stage.stuck_after, 8 * 60)
+    stage.meanwhile(
+        (stage.stuck_after - outage_seconds) / 60, partial(faults.cut_management, stage.world, outage_seconds + 30)
     )
 
 
-def _fault(
-    name: str, rule: str, summary: str, strike: Callable[[Stage], object], expected: Exit = Exit.TIMED_OUT
-) -> Fault:
-    """Build a simulated fault in which a new machine hangs while remediation is enabled.
+def _hang_and_lose_the_server(stage: Stage) -> None:
+    hang_for_good(stage)
+    stage.meanwhile(1, partial(faults.break_infrastructure, stage.world, stage.newcomer))
 
-    `expected` is the exit code that the run should end with. It defaults to a timeout, which is the outcome if a safety
-    rule blocks the remediation.
-    """
-    return Fault(name, summary, expected, strike, rule, remediates=True, hung=True)
 
+def _pause_newcomer(stage: Stage) -> Callable[[], None]:
+    return partial(faults.pause, stage.world, "Machine", stage.newcomer)
+
+
+def _hold_cluster(stage: Stage) -> Callable[[], None]:
+    return partial(faults.annotate_cluster, stage.world, HOLD_ANNOTATION, "the disks are being swapped")
+
+
+def _restore_backup(stage: Stage) -> Callable[[], None]:
+    return lambda: setattr(stage.world, "restored", "a resourceVersion went back from 5000 to 1200")
+
+
+def _take_lease(stage: Stage) -> Callable[[], None]:
+    lease = lease_name(stage.world.cluster.name)
+    return partial(faults.edit_lease, stage.world, lease, holderIdentity="argo/argo/another-run/1")
+
+
+# If a rule blocks the remediation, the run usually times out.
+_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, hung=True)
 
 REMEDIATION_FAULTS = (
-    Fault(
-        "held-by-hook", "a hook blocks the deletion of an old machine; this is never remediated", Exit.TIMED_OUT,
-        lambda stage: faults.hook(stage.world, stage.leaving), remediates=True,
+    _fault(
+        "held-by-hook",
+        "a hook blocks the deletion of an old machine; this is never remediated",
+        inject=lambda stage: faults.hook(stage.world, stage.leaving),
+        hung=False,
     ),
-    _fault("reboot-heals", "act", "a reboot fixes it", heals, Exit.DONE),
-    _fault("delete-after-reboot", "act", "a reboot does not help, so it is deleted", broken, Exit.DONE),
+    _fault("reboot-heals", "a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE),
     _fault(
-        "budget-spent", "R-budget", "a reboot does not help and uses up maxRemediations", broken, Exit.REFUSED,
-    ).under({"maxRemediations": "1"}),
-    _fault(
-        "reboots-only", "R-ladder", "a reboot does not help and deletes are disabled", broken, Exit.REFUSED,
-    ).under({"remediate": "reboot"}),
-    _fault(
-        "neighbour-down", "R-others", "another machine is down too",
-        hung(lambda stage: partial(faults.not_ready, stage.world, stage.neighbour)),
-    ).under(TWO),
-    _fault("neighbour-updating", "R-updating", "another machine is being updated in place", hung(_updating)).under(TWO),
-    _fault(
-        "neighbour-deleting", "R-deleting", "a hook blocks the deletion of another machine",
-        hung(_hook_beside),
-    ).under(TWO),
-    _fault("restored", "R-restored", "the management cluster is restored from a backup", hung(_restored)),
-    _fault(
-        "reboot-refused", "R-refused", "Talos refuses to reboot it",
-        hung(lambda stage: partial(faults.reboot_fault, stage.world, stage.newcomer, RebootFault.REFUSED)),
-        Exit.REFUSED,
-    ),
-    _fault("orphan", "R-foreign", "an orphaned control-plane machine appears", hung(_orphan)),
-    _fault("hands-off", "R-hands-off", "it is annotated with skip-remediation", hung(_annotated(SKIP_REMEDIATION))),
-    _fault(
-        "machine-paused", "R-paused", "an operator has paused it",
-        hung(lambda stage: partial(faults.pause, stage.world, "Machine", stage.newcomer)),
-    ),
-    _fault("cluster-held", "R-hold", "the Cluster has the hold annotation", hung(_held)),
-    _fault("down-before", "R-before", "it had been hanging for an hour when the run began", _down_before).under(TWO),
-    _fault("own-node", "R-own-node", "the run's own pod is on it", heals).under({"nodeName": "{newcomer}"}),
-    _fault(
-        "just-back", "R-sight", "the management API has only just recovered", _unreachable, Exit.DONE
+        "delete-after-reboot",
+        "a reboot does not help, so it is deleted",
+        rule="act",
+        inject=hang_for_good,
+        expected=Exit.DONE,
     ),
     _fault(
-        "neighbour-silent", "R-silence", "another machine does not answer the Talos API",
-        hung(lambda stage: partial(faults.silence, stage.world, stage.neighbour, NoAnswer.UNREACHABLE)),
+        "budget-spent",
+        "a reboot does not help and uses up maxRemediations",
+        rule="R-budget",
+        inject=hang_for_good,
+        expected=Exit.REFUSED,
+        parameters={"maxRemediations": "1"},
     ),
     _fault(
-        "wrong-machine", "R-identity", "another machine answers at its address",
-        hung(lambda stage: partial(faults.rename, stage.world, stage.newcomer, "somebody-else")),
+        "reboots-only",
+        "a reboot does not help and deletes are disabled",
+        rule="R-ladder",
+        inject=hang_for_good,
+        expected=Exit.REFUSED,
+        parameters={"remediate": "reboot"},
     ),
     _fault(
-        "maintenance", "R-maintenance", "its disk is wiped, it waits for a configuration",
-        hung(lambda stage: partial(faults.silence, stage.world, stage.newcomer, NoAnswer.UNKNOWN_AUTHORITY)),
+        "neighbour-down",
+        "another machine is down too",
+        rule="R-others",
+        inject=hang_and(on_neighbour(faults.not_ready)),
+        parameters=BUDGET_OF_TWO,
     ),
     _fault(
-        "installing", "R-stage", "Talos is still installing",
-        hung(lambda stage: partial(faults.stage, stage.world, stage.newcomer, "installing")),
+        "neighbour-updating",
+        "another machine is being updated in place",
+        rule="R-updating",
+        inject=hang_and(on_neighbour(faults.annotate, UPDATE_IN_PROGRESS)),
+        parameters=BUDGET_OF_TWO,
     ),
     _fault(
-        "no-infrastructure", "R-infrastructure", "a reboot does not help and the provider has lost the server",
-        _without_infrastructure,
+        "neighbour-deleting",
+        "a hook blocks the deletion of another machine",
+        rule="R-deleting",
+        inject=hang_and(_delete_neighbour_with_hook),
+        parameters=BUDGET_OF_TWO,
     ),
-    _fault("lease-taken", "R-withheld", "another run takes the Cluster's Lease", hung(_lease_taken)),
-)  # fmt: skip
+    _fault(
+        "restored",
+        "the management cluster is restored from a backup",
+        rule="R-restored",
+        inject=hang_and(_restore_backup),
+    ),
+    _fault(
+        "reboot-refused",
+        "Talos refuses to reboot it",
+        rule="R-refused",
+        inject=hang_and(on_newcomer(faults.reboot_fault, RebootFault.REFUSED)),
+        expected=Exit.REFUSED,
+    ),
+    _fault("orphan", "an orphaned control-plane machine appears", rule="R-foreign", inject=hang_and(_add_orphan)),
+    _fault(
+        "hands-off",
+        "it is annotated with skip-remediation",
+        rule="R-hands-off",
+        inject=hang_and(on_newcomer(faults.annotate, SKIP_REMEDIATION)),
+    ),
+    _fault("machine-paused", "an operator has paused it", rule="R-paused", inject=hang_and(_pause_newcomer)),
+    _fault("cluster-held", "the Cluster has the hold annotation", rule="R-hold", inject=hang_and(_hold_cluster)),
+    _fault(
+        "down-before",
+        "it had been hanging for an hour when the run began",
+        rule="R-before",
+        inject=_hang_before_the_run,
+        parameters=BUDGET_OF_TWO,
+    ),
+    _fault(
+        "own-node",
+        "the run's own pod is on it",
+        rule="R-own-node",
+        inject=hang_until_reboot,
+        parameters={"nodeName": "{newcomer}"},
+    ),
+    _fault(
+        "just-back",
+        "the management API has only just recovered",
+        rule="R-sight",
+        inject=_hang_during_an_outage,
+        expected=Exit.DONE,
+    ),
+    _fault(
+        "neighbour-silent",
+        "another machine does not answer the Talos API",
+        rule="R-silence",
+        inject=hang_and(on_neighbour(faults.silence, NoAnswer.UNREACHABLE)),
+    ),
+    _fault(
+        "wrong-machine",
+        "another machine answers at its address",
+        rule="R-identity",
+        inject=hang_and(on_newcomer(faults.rename, "somebody-else")),
+    ),
+    _fault(
+        "maintenance",
+        "its disk is wiped, it waits for a configuration",
+        rule="R-maintenance",
+        inject=hang_and(on_newcomer(faults.silence, NoAnswer.UNKNOWN_AUTHORITY)),
+    ),
+    _fault(
+        "installing",
+        "Talos is still installing",
+        rule="R-stage",
+        inject=hang_and(on_newcomer(faults.stage, "installing")),
+    ),
+    _fault(
+        "no-infrastructure",
+        "a reboot does not help and the provider has lost the server",
+        rule="R-infrastructure",
+        inject=_hang_and_lose_the_server,
+    ),
+    _fault("lease-taken", "another run takes the Cluster's Lease", rule="R-withheld", inject=hang_and(_take_lease)),
+)

@@ -10,9 +10,13 @@ from guards.simulator.timing import NEVER
 
 def second_failure(stage: Stage) -> None:
     """Power off another machine of the pool two minutes after the first replacement machine is created."""
-    fail = partial(faults.power_loss, stage.world, stage.neighbour)
-    there = partial(stage.world.machine, stage.newcomer)
-    stage.world.once(lambda: there() is not None, lambda: stage.world.engine.after(2 * MINUTE, fail))
+    world = stage.world
+    power_off = partial(faults.power_loss, world, stage.neighbour)
+
+    def newcomer_exists() -> bool:
+        return world.machine(stage.newcomer) is not None
+
+    world.once(newcomer_exists, lambda: world.engine.after(2 * MINUTE, power_off))
 
 
 def never_boots(stage: Stage) -> None:
@@ -40,18 +44,28 @@ def outage(stage: Stage, minutes: int = 4) -> None:
 
 
 ROLL_FAULTS = (
-    Fault("second-failure", "another machine dies while one is being replaced", Exit.REFUSED, second_failure, "G2"),
+    Fault(
+        "second-failure", "another machine dies while one is being replaced", Exit.REFUSED, second_failure, rule="G2"
+    ),
     Fault("stuck", "a new machine never boots", Exit.TIMED_OUT, never_boots),
     Fault("stuck-drain", "an old machine never drains", Exit.TIMED_OUT, never_drains, scope="workers"),
     Fault(
-        "late-nodes", "new machines are Ready 55 s after their Node", Exit.DONE, partial(ready_after, 55.0), "G3",
-        "control-plane",
+        "late-nodes",
+        "new machines are Ready 55 s after their Node",
+        Exit.DONE,
+        partial(ready_after, 55.0),
+        rule="G3",
+        scope="control-plane",
     ),
     Fault(
-        "too-late-nodes", "new machines are Ready 5 min after their Node", Exit.REFUSED,
-        partial(ready_after, 5 * MINUTE), "G2", "control-plane",
+        "too-late-nodes",
+        "new machines are Ready 5 min after their Node",
+        Exit.REFUSED,
+        partial(ready_after, 5 * MINUTE),
+        rule="G2",
+        scope="control-plane",
     ),
-    Fault("blind", "the workload API is unreachable from minute 8 to 15", Exit.DONE, workload_outage, "G4"),
+    Fault("blind", "the workload API is unreachable from minute 8 to 15", Exit.DONE, workload_outage, rule="G4"),
     Fault("outage", "the management API is unreachable from minute 5 to 9", Exit.DONE, outage),
     Fault("long-outage", "the management API is unreachable for 20 min", Exit.UNREACHABLE, partial(outage, minutes=20)),
-)  # fmt: skip
+)

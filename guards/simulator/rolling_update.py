@@ -3,6 +3,7 @@
 Source: cluster-api v1.14, core/reconcilers/machinedeployment/machinedeployment_rollout_rollingupdate.go.
 """
 
+import math
 from typing import NamedTuple
 
 from guards.simulator.records import Pool
@@ -20,17 +21,29 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
     """Return the next spec.replicas of each MachineSet: the new one first, then the old ones, oldest first."""
     surge, unavailable = fenceposts(pool)
     sizes = [new, *old]
+
+    # A deleting machine still takes up room.
     room = pool.replicas + surge - sum(max(size.spec, size.existing) for size in sizes)
-    target = min(pool.replicas, new.spec + max(room, 0))
-    minimum = max(pool.replicas - unavailable, 0)
-    leaving = max(new.existing - min(new.spec, target), 0) + sum(max(size.existing - size.spec, 0) for size in old)
-    allowance = sum(size.spec for size in old) + min(new.spec, new.available) - leaving - minimum
-    planned = [target, *_scale_down(old, allowance, sum(size.available for size in sizes) - minimum)]
-    idle = all(size.spec == size.existing == replicas for size, replicas in zip(sizes, planned, strict=True))
-    degraded = [index for index, size in enumerate(sizes) if size.available < size.existing]
-    if idle and degraded and degraded[0] > 0:  # the deadlock breaker, which ignores maxUnavailable
-        planned[degraded[0]] -= 1
+    new_replicas = min(pool.replicas, new.spec + max(room, 0))
+
+    min_available = max(pool.replicas - unavailable, 0)
+    leaving = max(new.existing - min(new.spec, new_replicas), 0)
+    leaving += sum(max(size.existing - size.spec, 0) for size in old)
+    staying = sum(size.spec for size in old) + min(new.spec, new.available) - leaving
+    available = sum(size.available for size in sizes)
+    old_replicas = _scale_down(old, allowance=staying - min_available, spare=available - min_available)
+
+    planned = [new_replicas, *old_replicas]
+    _break_deadlock(sizes, planned)
     return planned
+
+
+def _break_deadlock(sizes: list[Size], planned: list[int]) -> None:
+    """If nothing moves and only old MachineSets have unavailable machines, remove one, ignoring maxUnavailable."""
+    is_idle = all(size.spec == size.existing == replicas for size, replicas in zip(sizes, planned, strict=True))
+    degraded = [index for index, size in enumerate(sizes) if size.available < size.existing]
+    if is_idle and degraded and degraded[0] > 0:
+        planned[degraded[0]] -= 1
 
 
 def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
@@ -58,13 +71,17 @@ def fenceposts(pool: Pool) -> tuple[int, int]:
 
     If both are 0, maxUnavailable becomes 1.
     """
-    surge = _share(1 if pool.max_surge is None else pool.max_surge, pool.replicas, up=True)
-    unavailable = _share(0 if pool.max_unavailable is None else pool.max_unavailable, pool.replicas, up=False)
-    return surge, unavailable if surge or unavailable else 1
+    surge = math.ceil(_in_machines(pool.max_surge, pool.replicas, default=1))
+    unavailable = math.floor(_in_machines(pool.max_unavailable, pool.replicas, default=0))
+    if surge == 0 and unavailable == 0:
+        return 0, 1
+    return surge, unavailable
 
 
-def _share(value: int | str, replicas: int, *, up: bool) -> int:
+def _in_machines(value: int | str | None, replicas: int, *, default: int) -> float:
+    """Convert a number, or a percentage of the replicas, to a number of machines."""
+    if value is None:
+        return default
     if isinstance(value, int):
         return value
-    hundredths = int(value.removesuffix("%")) * replicas
-    return -(-hundredths // 100) if up else hundredths // 100
+    return int(value.removesuffix("%")) * replicas / 100

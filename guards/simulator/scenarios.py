@@ -14,16 +14,15 @@ from guards.simulator.volume import Volume
 from guards.simulator.world import World
 
 CLUSTER = "homelab"
-CONTROL_PLANE, WORKERS = f"{CLUSTER}-cp", f"{CLUSTER}-workers"
+CONTROL_PLANE = f"{CLUSTER}-cp"
+WORKERS = f"{CLUSTER}-workers"
 NEW_VERSION = "v1.35.1"
 MINUTE = 60.0
 
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """A named simulation. `prepare` sets it up before the first poll; `parameters` are keyed by workflow parameter
-    name.
-    """
+    """A named simulation. `prepare` sets it up before the first poll, and `parameters` are those of its run."""
 
     name: str
     summary: str
@@ -37,9 +36,14 @@ class Scenario:
     ) -> Simulation:
         """Return a new simulation in this scenario's initial state."""
         simulation = Simulation(
-            seed=seed, api=api, remediator=remediator, workers={WORKERS: self.workers}, cluster=CLUSTER,
-            enforce=enforce, provider=self.parameters.get("controlPlaneProvider", SIDEROLABS),
-        )  # fmt: skip
+            seed=seed,
+            api=api,
+            remediator=remediator,
+            workers={WORKERS: self.workers},
+            cluster=CLUSTER,
+            enforce=enforce,
+            provider=self.parameters.get("controlPlaneProvider", SIDEROLABS),
+        )
         self.prepare(simulation)
         return simulation
 
@@ -60,43 +64,39 @@ def _one_by_one(world: World) -> None:
     for number in range(4, 7):
         world.plan(f"{CONTROL_PLANE}-{number}", ready=4.0)
 
-    def rolled() -> bool:
-        new = all(machine.up_to_date for machine in world.machines(world.control_plane))
-        return new and world.down_now("control-plane") == 0
+    def control_plane_is_done() -> bool:
+        is_up_to_date = all(machine.up_to_date for machine in world.machines(world.control_plane))
+        return is_up_to_date and world.down_now("control-plane") == 0
 
-    world.once(rolled, partial(world.change, WORKERS, version=NEW_VERSION))
+    world.once(control_plane_is_done, partial(world.change, WORKERS, version=NEW_VERSION))
 
 
-def _nothing(world: World) -> None:
+def _change_nothing(world: World) -> None:
     pass
 
 
-def _workers(strike: Callable[[Stage], None]) -> Callable[[Simulation], None]:
-    """Return a scenario's setup function, which starts an upgrade of the workers and then calls `strike` to inject a
-    fault.
-    """
+def _upgrade_workers(inject: Callable[[Stage], None]) -> Callable[[Simulation], None]:
+    """Return a setup function that starts an upgrade of the workers, and injects a fault into it."""
 
     def prepare(world: Simulation) -> None:
         world.change(WORKERS, version=NEW_VERSION)
-        strike(Stage(world, world.pool(WORKERS)))
+        inject(Stage(world, world.pool(WORKERS)))
 
     return prepare
 
 
-def _community(name: str, summary: str, expected: Exit, strike: Callable[[Stage], None] | None = None) -> Scenario:
-    """Build a scenario for the community Talos provider in which a commit changes the control
-    plane's `imageFactory`.
-    """
+def _community(name: str, summary: str, expected: Exit, inject: Callable[[Stage], None] | None = None) -> Scenario:
+    """Build a scenario for the community Talos provider, in which the control plane's `imageFactory` changes."""
 
     def prepare(world: Simulation) -> None:
         world.change(CONTROL_PLANE, extension="siderolabs/nvme-cli")
-        if strike:
-            strike(Stage(world, world.control_plane))
+        if inject:
+            inject(Stage(world, world.control_plane))
 
     return Scenario(name, f"talos-community: {summary}", expected, prepare, parameters=WITH_COMMUNITY)
 
 
-def _refusal(world: World) -> None:
+def _commit_with_surge(world: World) -> None:
     world.change(CONTROL_PLANE, version=NEW_VERSION, max_surge=1)
 
 
@@ -111,11 +111,11 @@ def _slow_nodes(world: Simulation) -> None:
         roll_faults.ready_after(12 * MINUTE, Stage(world, pool))
 
 
-def _rebuilding(stage: Stage) -> None:
+def _add_volume(stage: Stage) -> None:
     stage.world.volume = Volume(stage.world, stage.pool, 30 * MINUTE)
 
 
-def _paused(world: World) -> None:
+def _commit_and_pause(world: World) -> None:
     world.change(WORKERS, config=f"{WORKERS}-2")
     faults.pause(world, "MachineDeployment", WORKERS)
 
@@ -131,7 +131,7 @@ def _second_commit(world: World) -> None:
     world.at(10 * MINUTE, partial(world.change, WORKERS, version="v1.35.2"))
 
 
-def _scaled(world: World) -> None:
+def _commit_and_scale(world: World) -> None:
     world.change(WORKERS, version=NEW_VERSION)
     world.at(10 * MINUTE, partial(world.change, WORKERS, replicas=2))
 
@@ -140,41 +140,57 @@ ALL = (
     Scenario("healthy", "3 control-plane machines and 3 workers roll one by one", Exit.DONE, commit),
     Scenario("one-by-one", "a commit for the control plane, then one for the workers", Exit.DONE, _one_by_one),
     Scenario("thirteen", "3 control-plane machines and 10 workers roll one by one", Exit.DONE, commit, workers=10),
-    Scenario("converged", "nothing to do", Exit.DONE, _nothing),
+    Scenario("converged", "nothing to do", Exit.DONE, _change_nothing),
     Scenario("late-nodes", "Nodes are Ready 55 s late: G3 in watch mode", Exit.DONE, partial(_ready_after, 55.0)),
     Scenario(
-        "too-late-nodes", "Nodes are Ready 5 min late: two are down in watch mode", Exit.REFUSED,
+        "too-late-nodes",
+        "Nodes are Ready 5 min late: two are down in watch mode",
+        Exit.REFUSED,
         partial(_ready_after, 5 * MINUTE),
     ),
     Scenario("slow-nodes", "a Kubernetes upgrade; each new Node takes 12 min to be Ready", Exit.REFUSED, _slow_nodes),
-    Scenario("storage-rebuild", "a volume takes 30 min to rebuild after each wipe", Exit.DONE, _workers(_rebuilding)),
     Scenario(
-        "second-failure", "another worker dies while one is being replaced", Exit.REFUSED,
-        _workers(roll_faults.second_failure),
+        "storage-rebuild", "a volume takes 30 min to rebuild after each wipe", Exit.DONE, _upgrade_workers(_add_volume)
     ),
     Scenario(
-        "stuck", "a new worker never boots: no progress for workersTimeout", Exit.TIMED_OUT,
-        _workers(roll_faults.never_boots),
+        "second-failure",
+        "another worker dies while one is being replaced",
+        Exit.REFUSED,
+        _upgrade_workers(roll_faults.second_failure),
     ),
     Scenario(
-        "stuck-drain", "an old worker never drains: no progress for workersTimeout", Exit.TIMED_OUT,
-        _workers(roll_faults.never_drains),
+        "stuck",
+        "a new worker never boots: no progress for workersTimeout",
+        Exit.TIMED_OUT,
+        _upgrade_workers(roll_faults.never_boots),
     ),
-    Scenario("refusal", "maxSurge is 1: preflight fails and prints the pause commands", Exit.REFUSED, _refusal),
-    Scenario("paused", "the MachineDeployment is paused: preflight fails", Exit.REFUSED, _paused),
+    Scenario(
+        "stuck-drain",
+        "an old worker never drains: no progress for workersTimeout",
+        Exit.TIMED_OUT,
+        _upgrade_workers(roll_faults.never_drains),
+    ),
+    Scenario(
+        "refusal", "maxSurge is 1: preflight fails and prints the pause commands", Exit.REFUSED, _commit_with_surge
+    ),
+    Scenario("paused", "the MachineDeployment is paused: preflight fails", Exit.REFUSED, _commit_and_pause),
     Scenario("brake", "an operator pauses the rollout and resumes it", Exit.DONE, _brake),
     Scenario(
-        "blind", "the workload API is unreachable for 7 min: G4 waits", Exit.DONE,
-        _workers(roll_faults.workload_outage),
+        "blind",
+        "the workload API is unreachable for 7 min: G4 waits",
+        Exit.DONE,
+        _upgrade_workers(roll_faults.workload_outage),
     ),
-    Scenario("outage", "the management API is unreachable for 4 min", Exit.DONE, _workers(roll_faults.outage)),
+    Scenario("outage", "the management API is unreachable for 4 min", Exit.DONE, _upgrade_workers(roll_faults.outage)),
     Scenario("second-commit", "a newer commit arrives mid-run: watch mode follows it", Exit.DONE, _second_commit),
-    Scenario("scaled", "replicas change mid-run: watch mode fails, enforce mode follows", Exit.REFUSED, _scaled),
+    Scenario(
+        "scaled", "replicas change mid-run: watch mode fails, enforce mode follows", Exit.REFUSED, _commit_and_scale
+    ),
     _community("etcd-hook", "each machine is drained, then leaves etcd", Exit.DONE),
     _community("quorum-hold", "a member stops during a drain", Exit.TIMED_OUT, community_faults.quorum_hold),
     _community("unserved-hook", "the provider stops in a drain", Exit.TIMED_OUT, community_faults.unserved_hook),
     _community("all-in-place", "3 updates at once in watch mode", Exit.REFUSED, community_faults.in_place),
-)  # fmt: skip
+)
 
 SCENARIOS = {scenario.name: scenario for scenario in ALL}
 """All scenarios by name, in display order."""

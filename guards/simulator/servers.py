@@ -10,7 +10,7 @@ class Servers:
 
     def __init__(self, power_on: Callable[[MachineRecord], None]) -> None:
         self._power_on = power_on
-        self._bought = 0
+        self._count = 0
         self._free: dict[str, list[str]] = {}
         self._waiting: dict[str, list[MachineRecord]] = {}
         self._names: dict[str, str] = {}
@@ -25,28 +25,31 @@ class Servers:
     def release(self, machine: MachineRecord) -> None:
         """Return the machine's wiped server to its pool. Do nothing if it has no server."""
         if machine.server:
-            address, machine.server = machine.server, ""
+            address = machine.server
+            machine.server = ""
             if self.named:
                 address = self.new()
                 self._names[address] = machine.hostname
-            self._shelve(machine.pool.name, address)
+            self._mark_free(machine.pool.name, address)
 
     def add(self, pool: str) -> None:
         """Add a free server to the pool, as needed for a scale-up."""
-        self._shelve(pool, self.new())
+        self._mark_free(pool, self.new())
 
     def new(self) -> str:
         """Allocate and return the address of a new server."""
-        block, number = divmod(self._bought, 250)
-        self._bought += 1
+        block, number = divmod(self._count, 250)
+        self._count += 1
         return f"10.90.{block + 1}.{number + 1}"
 
-    def _shelve(self, pool: str, address: str) -> None:
+    def _mark_free(self, pool: str, address: str) -> None:
         self._free.setdefault(pool, []).append(address)
         self._assign(pool)
 
     def _assign(self, pool: str) -> None:
-        waiting, free = self._waiting.get(pool, []), self._free.get(pool, [])
+        """Give the pool's free servers to the machines that have waited longest, and power those on."""
+        waiting = self._waiting.get(pool, [])
+        free = self._free.get(pool, [])
         while waiting and free:
             machine = waiting.pop(0)
             if machine.deleted is None:

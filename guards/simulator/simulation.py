@@ -50,8 +50,7 @@ KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE, "kubeadmcontr
 
 
 class Simulation(World):
-    """A simulated management cluster and its clock. The simulated controllers run whenever the caller waits on the
-    clock.
+    """A simulated management cluster and its clock. Its controllers run whenever the caller waits on the clock.
 
     Any API request that guards.kube.access does not list is rejected. A successful simulated run therefore also shows
     that the exported RBAC Role is sufficient.
@@ -122,7 +121,8 @@ class Simulation(World):
 
     def upgrade_provider(self) -> None:
         """Replace the siderolabs Talos providers with the community ones, without regenerating the admission policy."""
-        self.provider, self.at_v1beta1 = COMMUNITY, set(TALOS_KINDS)
+        self.provider = COMMUNITY
+        self.at_v1beta1 = set(TALOS_KINDS)
         self.poke(self.control_plane)
 
     # ManagementCluster
@@ -144,8 +144,9 @@ class Simulation(World):
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._enter("list", kind, namespace)
-        found = sorted(self.all(kind.name), key=lambda record: record.name)
-        return [read(self._object_at(each, version)) for each in found if _is_selected(each.labels, labels)]
+        records = [record for record in self.all(kind.name) if _is_selected(record.labels, labels)]
+        records.sort(key=lambda record: record.name)
+        return [read(self._object_at(record, version)) for record in records]
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         self._call()
@@ -159,17 +160,17 @@ class Simulation(World):
         return self._object(stored.create(self, kind, version, namespace, body))
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
-        named = body.get("metadata", {}).get("name")
-        version = self._enter("update", kind, namespace, named or "")
-        name = stored.check_name(kind, named)
+        name = body.get("metadata", {}).get("name")
+        version = self._enter("update", kind, namespace, name or "")
+        name = stored.check_name(kind, name)
         record = self._existing(kind, namespace, name)
         assert isinstance(record, Stored), f"guards.kube.access lets nobody update a {kind}"
         return self._object(stored.update(self, kind, version, record, body))
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        named = body.get("metadata", {}).get("name")
-        self._enter("update", replace(kind, plural=f"{kind.plural}/status"), namespace, named or "")
-        record = self._existing(kind, namespace, stored.check_name(kind, named))
+        name = body.get("metadata", {}).get("name")
+        self._enter("update", replace(kind, plural=f"{kind.plural}/status"), namespace, name or "")
+        record = self._existing(kind, namespace, stored.check_name(kind, name))
         assert isinstance(record, Stored), f"guards.kube.access lets nobody update the status of a {kind}"
         return self._object(permits.update_status(self, record, body, dry_run=dry_run))
 
@@ -177,9 +178,9 @@ class Simulation(World):
         self._enter("delete", kind, namespace, name)
         record = self._existing(kind, namespace, name)
         assert isinstance(record, MachineRecord), f"guards.kube.access lets nobody delete a {kind}"
-        for what, wanted, seen in (("UID", uid, record.uid), ("ResourceVersion", resource_version, record.version)):
+        for field, wanted, seen in (("UID", uid, record.uid), ("ResourceVersion", resource_version, record.version)):
             if wanted != str(seen):
-                raise Conflict(f"{kind} {name}: {what} in precondition: {wanted}, {what} in object meta: {seen}")
+                raise Conflict(f"{kind} {name}: {field} in precondition: {wanted}, {field} in object meta: {seen}")
         self.deletes_by_api.append(uid)
         self.etcd.take(record)
         deletion.delete(self, record)
@@ -206,9 +207,7 @@ class Simulation(World):
         """
         record = self.find("Workflow", name)
         if not isinstance(record, Stored) or record.uid != uid:
-            record = Stored(
-                kind="Workflow", name=name, uid=uid, created=self.wall(), namespace=RUN_NAMESPACE, body={}
-            )  # fmt: skip
+            record = Stored(kind="Workflow", name=name, uid=uid, created=self.wall(), namespace=RUN_NAMESPACE, body={})
         stored.store(self, record, {"metadata": {}, "spec": {}, "status": {"phase": phase, "nodes": dict(nodes or {})}})
 
     def drop_workflow(self, name: str) -> None:
@@ -253,23 +252,27 @@ class Simulation(World):
         if kind.name == "RolloutPermit" and not self.enforce:
             version = ""
         if kind.name in self.at_v1beta1:
-            version = next((each for each in kind.versions if each in (version, wire_community.VERSION)), version)
+            served = (version, wire_community.VERSION)
+            version = next((wanted for wanted in kind.versions if wanted in served), version)
         if group != kind.group or version not in kind.versions:
             versions = ", ".join(kind.versions)
             raise NotServed(f"{kind.resource} is served at {version or 'no version'}; expected {versions}")
         return version
 
     def _permitted(self, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
-        return (verb, resource) not in self.revoked and any(
-            rule.allows(verb, group, resource, name) for rule in self._rules(namespace)
-        )
+        if (verb, resource) in self.revoked:
+            return False
+        return any(rule.allows(verb, group, resource, name) for rule in self._rules(namespace))
 
     def _rules(self, namespace: str) -> tuple[Rule, ...]:
+        """Return the rules of the Roles that `export` writes for this namespace."""
         rules: tuple[Rule, ...] = ()
         if namespace == self.namespace:
             leases = tuple(lease_name(record.name) for record in self.all("Cluster"))
-            leases += (attention_lease_name(self.cluster.name),) if self.enforce else ()
-            names = (permit_name(self.cluster.name),) if self.enforce else ()
+            names: tuple[str, ...] = ()
+            if self.enforce:
+                leases += (attention_lease_name(self.cluster.name),)
+                names = (permit_name(self.cluster.name),)
             role = partial(cluster_rules, INFRASTRUCTURE_MACHINES, leases, remediator=self.remediator, permits=names)
             rules += role(providers=(KUBEADM_CONTROL_PLANE,)) if self.exported_for == KUBEADM else role()
             if self.exported_for == COMMUNITY:
@@ -280,8 +283,9 @@ class Simulation(World):
 
     def _object_at(self, record: Record, version: str) -> Object:
         item = self._object(record)
-        newer = record.kind in TALOS_KINDS and version == wire_community.VERSION
-        return wire_community.at_v1beta1(record, item, self.namespace) if newer else item
+        if record.kind in TALOS_KINDS and version == wire_community.VERSION:
+            return wire_community.at_v1beta1(record, item, self.namespace)
+        return item
 
     def _object(self, record: Record) -> Object:
         """Convert the simulator's record to a Kubernetes API object.
@@ -305,8 +309,10 @@ def _is_selected(labels: Mapping[str, str], selector: str) -> bool:
         key, equals, value = term.partition("=")
         if key.endswith("!"):
             matches = labels.get(key[:-1]) != value
+        elif equals:
+            matches = labels.get(key) == value
         else:
-            matches = labels.get(key) == value if equals else key in labels
+            matches = key in labels
         if not matches:
             return False
     return True

@@ -15,7 +15,10 @@ from guards.simulator.servers import Servers
 from guards.simulator.timing import Plan, Timings, plan_for
 
 PAUSED = "cluster.x-k8s.io/paused"
-PROVIDERS = SIDEROLABS, COMMUNITY, KUBEADM = "talos", "talos-community", "kubeadm"
+SIDEROLABS = "talos"
+COMMUNITY = "talos-community"
+KUBEADM = "kubeadm"
+PROVIDERS = (SIDEROLABS, COMMUNITY, KUBEADM)
 """The simulated control-plane providers, by their names in the config file."""
 
 
@@ -28,7 +31,9 @@ class State(ABC):
     def __init__(
         self, seed: int, timings: Timings, paces: Mapping[str, Timings], namespace: str, start: datetime
     ) -> None:
-        self.seed, self.timings, self.namespace = seed, timings, namespace
+        self.seed = seed
+        self.timings = timings
+        self.namespace = namespace
         self._paces = paces
         self.engine = Engine(start)
         self.ahead = timedelta(0)
@@ -74,7 +79,12 @@ class State(ABC):
     def requeue(self, pool: Pool, seconds: float) -> None:
         """Retry a failed reconcile after `seconds`. This replaces a pending retry."""
         due = pool.retry_at = round(self.engine.seconds + seconds, 3)
-        self.engine.after(seconds, lambda: self.reconcile(pool) if pool.retry_at == due else None)
+
+        def retry() -> None:
+            if pool.retry_at == due:
+                self.reconcile(pool)
+
+        self.engine.after(seconds, retry)
 
     def _reconcile(self, pool: Pool) -> None:
         self._poked.discard(pool.name)
@@ -98,7 +108,9 @@ class State(ABC):
         return self.engine.now() + self.ahead
 
     def uid(self, kind: str, name: str) -> str:
-        return str(uuid.UUID(bytes=hashlib.sha256(f"{self.seed}/{kind}/{name}".encode()).digest()[:16]))
+        """Return a UID that depends only on the seed, the kind and the name."""
+        digest = hashlib.sha256(f"{self.seed}/{kind}/{name}".encode()).digest()
+        return str(uuid.UUID(bytes=digest[:16]))
 
     def record(self, kind: str, name: str, labels: dict[str, str]) -> Record:
         return Record(kind=kind, name=name, uid=self.uid(kind, name), created=self.wall(), labels=dict(labels))
@@ -116,7 +128,8 @@ class State(ABC):
 
         If its pool has its own timings, those are used.
         """
-        return plan_for(self._paces.get(machine.rpartition("-")[0], self.timings), self.seed, machine)
+        pool_name = machine.rpartition("-")[0]
+        return plan_for(self._paces.get(pool_name, self.timings), self.seed, machine)
 
     def add(self, record: Record) -> None:
         self._records.setdefault(record.kind, {})[record.name] = record
@@ -125,7 +138,8 @@ class State(ABC):
     def add_templates(self, pool: Pool) -> None:
         """Create the templates that the pool refers to, unless they exist."""
         wanted = {"MetalMachineTemplate": pool.template.infrastructure}
-        wanted |= {f"{pool.bootstrap}Template": pool.template.config} if pool.scope == "workers" else {}
+        if pool.scope == "workers":
+            wanted[f"{pool.bootstrap}Template"] = pool.template.config
         for kind, name in wanted.items():
             if self.find(kind, name) is None:
                 self.add(self.record(kind, name, {}))
@@ -152,16 +166,18 @@ class State(ABC):
 
     def machines(self, pool: Pool | None = None) -> list[MachineRecord]:
         """The Machines, deleting ones included, in the order of their creation."""
-        found = [m for m in self.all("Machine") if isinstance(m, MachineRecord)]
-        return found if pool is None else [m for m in found if m.pool is pool]
+        machines = [record for record in self.all("Machine") if isinstance(record, MachineRecord)]
+        if pool is None:
+            return machines
+        return [machine for machine in machines if machine.pool is pool]
 
     def machine(self, name: str) -> MachineRecord | None:
-        found = self.find("Machine", name)
-        return found if isinstance(found, MachineRecord) else None
+        record = self.find("Machine", name)
+        return record if isinstance(record, MachineRecord) else None
 
     def pools(self) -> list[Pool]:
-        found = [*self.all(self.cluster.control_plane_kind), *self.all("MachineDeployment")]
-        return [pool for pool in found if isinstance(pool, Pool)]
+        records = [*self.all(self.cluster.control_plane_kind), *self.all("MachineDeployment")]
+        return [pool for pool in records if isinstance(pool, Pool)]
 
     def pool(self, name: str) -> Pool:
         return next(pool for pool in self.pools() if pool.name == name)

@@ -15,10 +15,10 @@ from guards.simulator.wire import instant
 
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
-_ANNOTATIONS = 256 * 1024
+_MAX_ANNOTATION_BYTES = 256 * 1024
 """Maximum total size of one object's annotations, in bytes."""
 
-_LEASE: dict[str, Callable[[Any], object]] = {
+_LEASE_FIELDS: dict[str, Callable[[Any], object]] = {
     "holderIdentity": lambda value: isinstance(value, str),
     "leaseDurationSeconds": lambda value: type(value) is int and value > 0,
     "leaseTransitions": lambda value: type(value) is int and value >= 0,
@@ -42,17 +42,18 @@ def admit(kind: Kind, version: str, namespace: str, body: Object) -> Object:
     metadata = body.get("metadata")
     if not isinstance(metadata, dict):
         raise Invalid(f"{kind}: metadata is {metadata!r}, expected an object")
-    what = f"{kind} {metadata.get('name', '')}"
+    subject = f"{kind} {metadata.get('name', '')}"
     api_version = f"{kind.group}/{version}".removeprefix("/")
-    if (seen := (body.get("apiVersion"), body.get("kind"))) != (api_version, kind.name):
-        raise Invalid(f"{what}: apiVersion and kind are {seen}, expected {(api_version, kind.name)}")
+    seen = (body.get("apiVersion"), body.get("kind"))
+    if seen != (api_version, kind.name):
+        raise Invalid(f"{subject}: apiVersion and kind are {seen}, expected {(api_version, kind.name)}")
     if metadata.get("namespace", namespace) != namespace:
-        raise Invalid(f"{what}: the namespace of the object ({metadata['namespace']}) is not {namespace}")
-    _check_texts(what, metadata)
+        raise Invalid(f"{subject}: the namespace of the object ({metadata['namespace']}) is not {namespace}")
+    _check_texts(subject, metadata)
     if kind.name == "Lease":
-        _check_lease(what, body)
+        _check_lease(subject, body)
     if kind.name == "Event" and body.get("regarding", {}).get("namespace") != namespace:
-        raise Invalid(f"{what}: regarding.namespace does not match metadata.namespace {namespace}")
+        raise Invalid(f"{subject}: regarding.namespace does not match metadata.namespace {namespace}")
     return metadata
 
 
@@ -63,22 +64,22 @@ def check_name(kind: Kind, name: object) -> str:
     return name
 
 
-def _check_texts(what: str, metadata: Object) -> None:
+def _check_texts(subject: str, metadata: Object) -> None:
     for field in ("labels", "annotations"):
         for key, value in metadata.get(field, {}).items():
             if not isinstance(value, str):
-                raise Invalid(f"{what}: metadata.{field}[{key}] is {value!r}, expected a string")
+                raise Invalid(f"{subject}: metadata.{field}[{key}] is {value!r}, expected a string")
     size = sum(len(key.encode()) + len(value.encode()) for key, value in metadata.get("annotations", {}).items())
-    if size > _ANNOTATIONS:
-        raise Invalid(f"{what}: metadata.annotations: must have at most {_ANNOTATIONS} bytes")
+    if size > _MAX_ANNOTATION_BYTES:
+        raise Invalid(f"{subject}: metadata.annotations: must have at most {_MAX_ANNOTATION_BYTES} bytes")
 
 
-def _check_lease(what: str, body: Object) -> None:
+def _check_lease(subject: str, body: Object) -> None:
     for field, value in body.get("spec", {}).items():
-        if field not in _LEASE:
-            raise Invalid(f'{what}: unknown field "spec.{field}"')
-        if not _LEASE[field](value):
-            raise Invalid(f"{what}: spec.{field}: invalid value {value!r}")
+        if field not in _LEASE_FIELDS:
+            raise Invalid(f'{subject}: unknown field "spec.{field}"')
+        if not _LEASE_FIELDS[field](value):
+            raise Invalid(f"{subject}: spec.{field}: invalid value {value!r}")
 
 
 def content(body: Object) -> Object:
@@ -106,17 +107,21 @@ def create(world: State, kind: Kind, version: str, namespace: str, body: Object)
     metadata = admit(kind, version, namespace, body)
     if "resourceVersion" in metadata:
         raise Invalid(f"{kind}: resourceVersion should not be set on objects to be created")
-    name = check_name(kind, metadata.get("name") or _generated(world, metadata))
+    name = check_name(kind, metadata.get("name") or _generate_name(world, metadata))
     if world.find(kind.name, name) is not None:
         raise Conflict(f'{kind.plural} "{name}" already exists')
     record = Stored(
-        kind=kind.name, name=name, uid=world.uid(kind.name, f"{name}/{world.version}"), created=world.wall(),
-        namespace=namespace, body={},
-    )  # fmt: skip
+        kind=kind.name,
+        name=name,
+        uid=world.uid(kind.name, f"{name}/{world.version}"),
+        created=world.wall(),
+        namespace=namespace,
+        body={},
+    )
     return store(world, record, body)
 
 
-def _generated(world: State, metadata: Object) -> object:
+def _generate_name(world: State, metadata: Object) -> object:
     prefix = metadata.get("generateName")
     return f"{prefix}{world.version:05x}" if prefix else None
 
@@ -133,7 +138,8 @@ def check_update(kind: Kind, version: str, record: Stored, body: Object) -> None
     seen = metadata.get("resourceVersion")
     if not isinstance(seen, str) or not seen:
         raise Invalid(f"{kind} {record.name}: metadata.resourceVersion is {seen!r}: must be specified for an update")
-    if (uid := metadata.get("uid", record.uid)) != record.uid:
+    uid = metadata.get("uid", record.uid)
+    if uid != record.uid:
         raise Conflict(f"{kind} {record.name}: UID in precondition: {uid}, UID in object meta: {record.uid}")
     if seen != str(record.version):
         raise Conflict(f"{kind} {record.name}: the object has been modified ({seen} is not {record.version})")
@@ -142,8 +148,8 @@ def check_update(kind: Kind, version: str, record: Stored, body: Object) -> None
 def store(world: State, record: Stored, body: Object) -> Stored:
     """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
-    fresh = content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
-    if not world.exists(record) or fresh != (record.body, record.labels, record.annotations):
-        record.body, record.labels, record.annotations = fresh
+    written = content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
+    if not world.exists(record) or written != (record.body, record.labels, record.annotations):
+        record.body, record.labels, record.annotations = written
         world.add(record)
     return record

@@ -18,7 +18,7 @@ REBOOTABLE = ("booting", "running")
 In other stages the sequence lock is held, so the request succeeds without effect.
 """
 
-_SEEN = {
+_ERROR_TEXTS = {
     NoAnswer.UNREACHABLE: "connection refused",
     NoAnswer.UNKNOWN_AUTHORITY: "its certificate is signed by unknown authority",
     NoAnswer.FOREIGN: "a plain-text server",
@@ -51,23 +51,27 @@ class SimulatedTalos:
         return Credential(self.roles, self.not_after)
 
     def ask(self, targets: Iterable[Target]) -> Round:
-        asked = list(targets)
-        found = {target.uid: self._first(target) for target in asked}
-        return Round(
-            begun_at=self._world.now(),
-            machines={uid: m if isinstance(m, Unanswered) else self._answer(at, m) for uid, (at, m) in found.items()},
-            etcd={target.uid: self._etcd(*found[target.uid]) for target in asked if target.control_plane},
-        )
+        answers: dict[str, Answer | Unanswered] = {}
+        etcd_views = {}
+        for target in targets:
+            address, responder = self._first_responder(target)
+            if isinstance(responder, Unanswered):
+                answers[target.uid] = responder
+            else:
+                answers[target.uid] = self._answer(address, responder)
+            if target.control_plane:
+                etcd_views[target.uid] = self._etcd(address, responder)
+        return Round(begun_at=self._world.now(), machines=answers, etcd=etcd_views)
 
     def connect(self, machine: Answer) -> "SimulatedChannel":
         address = machine.address
-        found = self._usable(address)
-        if isinstance(found, Unanswered):
-            raise NotConnected(found.text)
-        answer = self._answer(address, found)
+        responder = self._usable(address)
+        if isinstance(responder, Unanswered):
+            raise NotConnected(responder.text)
+        answer = self._answer(address, responder)
         if (answer.hostname, answer.boot_time) != (machine.hostname, machine.boot_time):
             raise NotConnected(f"{address}: {answer.hostname} answers here now, expected {machine.hostname}")
-        return SimulatedChannel(self, address, found)
+        return SimulatedChannel(self, address, responder)
 
     def reboot(self, address: str, machine: MachineRecord) -> None:
         """Reboot the simulated machine, unless an injected fault or its current Talos stage prevents it."""
@@ -89,37 +93,39 @@ class SimulatedTalos:
 
     # One machine
 
-    def _first(self, target: Target) -> tuple[str, MachineRecord | Unanswered]:
-        """Return the target's first responding address and the machine there, or else the last
-        address and its failure.
-        """
-        address, found = "", _silent("", NoAnswer.NOT_ASKED, "there is no address to ask")
+    def _first_responder(self, target: Target) -> tuple[str, MachineRecord | Unanswered]:
+        """Return the target's first responding address and its machine, or else the last address and its failure."""
+        address = ""
+        failure = _no_answer("", NoAnswer.NOT_ASKED, "there is no address to ask")
         for address in target.addresses:
-            answered = self._usable(address)
-            if not isinstance(answered, Unanswered):
-                return address, answered
-            found = answered
-        return address, found
+            responder = self._usable(address)
+            if not isinstance(responder, Unanswered):
+                return address, responder
+            failure = responder
+        return address, failure
 
     def _usable(self, address: str) -> MachineRecord | Unanswered:
         """Return the machine that responds at this address, or the reason why none does."""
         try:
             self.credential()
         except TalosError as error:
-            return _silent(address, NoAnswer.NOT_ASKED, str(error))
+            return _no_answer(address, NoAnswer.NOT_ASKED, str(error))
         machine = self._at(address)
         if machine is None or machine.away or (machine.booted_at is not None and not machine.powered):
-            return _silent(address, NoAnswer.UNREACHABLE)
+            return _no_answer(address, NoAnswer.UNREACHABLE)
         if machine.apid.silence is not None:
-            return _silent(address, machine.apid.silence)
+            return _no_answer(address, machine.apid.silence)
         if machine.booted_at is None:  # being wiped or installed, so it is not part of this cluster
-            return _silent(address, NoAnswer.UNREACHABLE if machine.deleted else NoAnswer.UNKNOWN_AUTHORITY)
+            return _no_answer(address, NoAnswer.UNREACHABLE if machine.deleted else NoAnswer.UNKNOWN_AUTHORITY)
         return machine
 
     def _at(self, address: str) -> MachineRecord | None:
         """Return the machine that currently has this address, or None."""
-        name = self._world.virtual.get(address)
-        return next((m for m in self._world.machines() if m.name == name or m.server == address), None)
+        holder = self._world.virtual.get(address)
+        for machine in self._world.machines():
+            if machine.name == holder or machine.server == address:
+                return machine
+        return None
 
     def _answer(self, address: str, machine: MachineRecord) -> Answer:
         assert machine.booted_at is not None
@@ -138,16 +144,16 @@ class SimulatedTalos:
             return machine
         etcd = self._world.etcd
         etcd.poll()
-        own = etcd.member_of(machine)
-        if own is None or not own.up:
-            return _silent(address, NoAnswer.UNREACHABLE, "its etcd does not answer")
+        member = etcd.member_of(machine)
+        if member is None or not member.up:
+            return _no_answer(address, NoAnswer.UNREACHABLE, "its etcd does not answer")
         return EtcdView(
-            member_id=own.id,
+            member_id=member.id,
             leader=0 if machine.apid.leaderless else etcd.leader,
-            learner=own.learner,
+            learner=member.learner,
             errors=machine.apid.etcd_errors,
             alarms=tuple(etcd.alarms),
-            members=_listed(etcd.members, machine.apid.unlisted),
+            members=_member_list(etcd.members, machine.apid.unlisted),
         )
 
 
@@ -155,7 +161,9 @@ class SimulatedChannel:
     """An open connection to one machine."""
 
     def __init__(self, talos: SimulatedTalos, address: str, machine: MachineRecord) -> None:
-        self._talos, self._address, self._machine = talos, address, machine
+        self._talos = talos
+        self._address = address
+        self._machine = machine
 
     def reboot(self, mode: RebootMode) -> None:
         self._talos.reboot(self._address, self._machine)
@@ -164,16 +172,20 @@ class SimulatedChannel:
         pass
 
 
-def _listed(members: list[EtcdMember], unlisted: str) -> tuple[Member, ...]:
-    ordered = sorted(members, key=lambda member: member.id)
-    return tuple(
-        Member(m.id, m.name, m.learner, (f"https://{m.address}:2380",)) for m in ordered if m.machine.name != unlisted
-    )
+def _member_list(members: list[EtcdMember], unlisted: str) -> tuple[Member, ...]:
+    listed = []
+    for member in sorted(members, key=lambda member: member.id):
+        if member.machine.name != unlisted:
+            peer_urls = (f"https://{member.address}:2380",)
+            listed.append(Member(member.id, member.name, member.learner, peer_urls))
+    return tuple(listed)
 
 
 def _stage(machine: MachineRecord) -> str:
     return machine.apid.stage or ("running" if machine.booted else "booting")
 
 
-def _silent(address: str, why: NoAnswer, seen: str = "") -> Unanswered:
-    return Unanswered(why, f"{address}: {seen or _SEEN[why]}, expected an answer of its Talos API".removeprefix(": "))
+def _no_answer(address: str, why: NoAnswer, seen: str = "") -> Unanswered:
+    return Unanswered(
+        why, f"{address}: {seen or _ERROR_TEXTS[why]}, expected an answer of its Talos API".removeprefix(": ")
+    )

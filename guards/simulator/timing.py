@@ -23,9 +23,7 @@ class Timings:
     boot: Range
     """Time from ready infrastructure to the Node's registration."""
     settle: Range
-    """Time from the Node's registration to the end of the Talos boot sequence, which includes joining etcd on the
-    control plane.
-    """
+    """Time from the Node's registration to the end of the Talos boot sequence, which includes joining etcd."""
     ready: Range
     """Time from the Node's registration until it is Ready (image pulls, CNI)."""
     drain: Range
@@ -43,36 +41,46 @@ class Timings:
     """Time from a change of a watched object to the controller's next reconcile."""
 
     def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
-        """Return timings scaled so that a machine takes about `starting` seconds to be Ready and `deleting` seconds to
-        be removed.
+        """Return timings with which a machine is Ready in about `starting` seconds, and gone in about `deleting`.
 
         The stages after the Node has registered can be shortened but are never lengthened. A longer start is meant to
         simulate hardware that is slow to provision and boot.
         """
-        up = starting / sum(_middle(getattr(self, step)) for step in STARTING) if starting else 1.0
-        down = deleting / sum(_middle(getattr(self, step)) for step in DELETING) if deleting else 1.0
-        factors = (
-            dict.fromkeys(STARTING, up) | dict.fromkeys(DELETING, down) | {"ready": min(up, 1), "settle": min(up, 1)}
-        )
-        return replace(self, **{step: _times(getattr(self, step), factor) for step, factor in factors.items()})
+        start_factor = self._factor(STARTING, starting)
+        factors = dict.fromkeys(STARTING, start_factor)
+        factors |= dict.fromkeys(("ready", "settle"), min(start_factor, 1))
+        factors |= dict.fromkeys(DELETING, self._factor(DELETING, deleting))
+        ranges = {}
+        for step, factor in factors.items():
+            shortest, longest = getattr(self, step)
+            ranges[step] = (shortest * factor, longest * factor)
+        return replace(self, **ranges)
+
+    def _factor(self, steps: tuple[str, ...], seconds: float | None) -> float:
+        """Return the factor with which these steps together take `seconds` on average."""
+        if not seconds:
+            return 1.0
+        averages = [sum(getattr(self, step)) / 2 for step in steps]
+        return seconds / sum(averages)
 
 
 STARTING = ("bootstrap", "provision", "boot", "ready")
 DELETING = ("drain", "shutdown", "finalize")
 
 
-def _middle(found: Range) -> float:
-    return sum(found) / 2
-
-
-def _times(found: Range, factor: float) -> Range:
-    return found[0] * factor, found[1] * factor
-
-
 METAL = Timings(
-    notice=(0.4, 1.5), bootstrap=(1, 4), provision=(180, 270), boot=(120, 200), settle=(5, 12), ready=(10, 40),
-    drain=(10, 40), shutdown=(60, 90), finalize=(0.5, 2), reboot=(90, 150), latency=(0.4, 2),
-)  # fmt: skip
+    notice=(0.4, 1.5),
+    bootstrap=(1, 4),
+    provision=(180, 270),
+    boot=(120, 200),
+    settle=(5, 12),
+    ready=(10, 40),
+    drain=(10, 40),
+    shutdown=(60, 90),
+    finalize=(0.5, 2),
+    reboot=(90, 150),
+    latency=(0.4, 2),
+)
 """Bare-metal timings: one to two minutes to drain and shut down, five to eight to wipe, install and boot.
 
 A new Node becomes Ready (at most 40 s) faster than the next control-plane machine is removed (at least 60 s). This
@@ -80,9 +88,18 @@ keeps two replicas from being unavailable at once.
 """
 
 LAB = Timings(
-    notice=(0.5, 1), bootstrap=(0.2, 0.5), provision=(3.2, 4.8), boot=(3, 4), settle=(1, 2), ready=(3, 4),
-    drain=(0.2, 0.5), shutdown=(1, 2), finalize=(0.2, 0.5), reboot=(3, 5), latency=(0.5, 1),
-)  # fmt: skip
+    notice=(0.5, 1),
+    bootstrap=(0.2, 0.5),
+    provision=(3.2, 4.8),
+    boot=(3, 4),
+    settle=(1, 2),
+    ready=(3, 4),
+    drain=(0.2, 0.5),
+    shutdown=(1, 2),
+    finalize=(0.2, 0.5),
+    reboot=(3, 5),
+    latency=(0.5, 1),
+)
 """Timings of the test cluster's in-memory infrastructure, where a replacement takes about 15 seconds."""
 
 
@@ -116,4 +133,8 @@ class Plan:
 def plan_for(timings: Timings, seed: int, machine: str) -> Plan:
     """Return one machine's durations, which depend only on the timings, the seed and its name."""
     random = Random(f"{seed}/{machine}")  # noqa: S311 - a rehearsal, not a secret; a str seed ignores PYTHONHASHSEED
-    return Plan(**{field.name: round(random.uniform(*getattr(timings, field.name)), 3) for field in fields(Plan)})
+    durations = {}
+    for step in fields(Plan):  # their order determines what a seed gives
+        shortest, longest = getattr(timings, step.name)
+        durations[step.name] = round(random.uniform(shortest, longest), 3)
+    return Plan(**durations)

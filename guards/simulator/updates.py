@@ -25,10 +25,10 @@ def start_update(world: State, machine: MachineRecord, template: Template) -> No
     for record in (machine, machine.config, machine.infrastructure):
         world.touch(record)
     world.poke(machine.pool)
-    world.engine.after(machine.plan.notice, lambda: _noticed(world, machine))
+    world.engine.after(machine.plan.notice, lambda: _report_update(world, machine))
 
 
-def _noticed(world: State, machine: MachineRecord) -> None:
+def _report_update(world: State, machine: MachineRecord) -> None:
     machine.updating = "InPlaceUpdating"
     observe(world, machine)
     world.engine.after(APPLY, lambda: _apply(world, machine))
@@ -38,7 +38,8 @@ def _apply(world: State, machine: MachineRecord) -> None:
     if machine.deleted:
         return
     if world.is_paused(machine) or machine.update_fails:
-        machine.updating = "InPlaceUpdateFailed" if machine.update_fails else machine.updating
+        if machine.update_fails:
+            machine.updating = "InPlaceUpdateFailed"
         observe(world, machine)
         world.engine.after(RETRY, lambda: _apply(world, machine))
         return
@@ -46,4 +47,9 @@ def _apply(world: State, machine: MachineRecord) -> None:
     machine.updating = machine.kubelet = ""
     observe(world, machine)
     world.touch(machine)
-    world.engine.after(UNTIL_REBOOT, lambda: None if machine.deleted else reboot(world, machine))
+    world.engine.after(UNTIL_REBOOT, lambda: _reboot_unless_deleted(world, machine))
+
+
+def _reboot_unless_deleted(world: State, machine: MachineRecord) -> None:
+    if not machine.deleted:
+        reboot(world, machine)

@@ -10,11 +10,13 @@ class Volume:
     """A wipe destroys a machine's copy. Its successor rebuilds it, if a complete copy lasts until that is done."""
 
     def __init__(self, world: World, pool: Pool, rebuild_seconds: float) -> None:
-        self._world, self._pool, self._rebuild_seconds = world, pool, rebuild_seconds
+        self._world = world
+        self._pool = pool
+        self._rebuild_seconds = rebuild_seconds
         self._complete = world.machines(pool)
         self._known = {machine.name for machine in self._complete}
         self.wanted = self.fewest = len(self._complete)
-        world.each_event.append(self._look)
+        world.each_event.append(self._track_copies)
 
     @property
     def degradation(self) -> str:
@@ -22,14 +24,14 @@ class Volume:
         copies = len(self._complete)
         return f"{copies} of {self.wanted} copies are complete" if copies < self.wanted else ""
 
-    def _look(self) -> None:
+    def _track_copies(self) -> None:
         self._complete = [machine for machine in self._complete if machine.deleted is None]
         self.fewest = min(self.fewest, len(self._complete))
         for machine in self._world.machines(self._pool):
             if machine.serving and machine.name not in self._known:
                 self._known.add(machine.name)
-                self._world.engine.after(self._rebuild_seconds, partial(self._rebuilt, machine))
+                self._world.engine.after(self._rebuild_seconds, partial(self._finish_rebuild, machine))
 
-    def _rebuilt(self, machine: MachineRecord) -> None:
+    def _finish_rebuild(self, machine: MachineRecord) -> None:
         if self._complete:
             self._complete.append(machine)

@@ -8,9 +8,12 @@ from guards.simulator.records import Condition, Pool, Record
 Object = dict[str, Any]
 
 CAPI = "cluster.x-k8s.io"
-CONTROL_PLANE_GROUP, CONTROL_PLANE_VERSION = "controlplane.cluster.x-k8s.io", "v1alpha3"
-BOOTSTRAP_GROUP, BOOTSTRAP_VERSION = "bootstrap.cluster.x-k8s.io", "v1alpha3"
-INFRASTRUCTURE_GROUP, INFRASTRUCTURE_VERSION = "infrastructure.cluster.x-k8s.io", "v1alpha3"
+CONTROL_PLANE_GROUP = "controlplane.cluster.x-k8s.io"
+CONTROL_PLANE_VERSION = "v1alpha3"
+BOOTSTRAP_GROUP = "bootstrap.cluster.x-k8s.io"
+BOOTSTRAP_VERSION = "v1alpha3"
+INFRASTRUCTURE_GROUP = "infrastructure.cluster.x-k8s.io"
+INFRASTRUCTURE_VERSION = "v1alpha3"
 
 FINALIZERS = {
     "Machine": "machine.cluster.x-k8s.io",
@@ -47,7 +50,9 @@ def envelope(record: Record, capi: str, namespace: str, spec: Object, status: Ob
         "metadata": _metadata(record, capi, namespace),
         "spec": spec,
     }
-    return item | {"status": status} if status else item
+    if status:
+        item["status"] = status
+    return item
 
 
 def _metadata(record: Record, capi: str, namespace: str) -> Object:
@@ -86,7 +91,7 @@ def _owner(owner: Record, capi: str) -> Object:
     }
 
 
-def conditions(found: dict[str, Condition], generation: int) -> list[Object]:
+def conditions(by_type: dict[str, Condition], generation: int) -> list[Object]:
     """Render the conditions as a list of metav1.Condition objects, sorted by type."""
     return [
         {
@@ -97,7 +102,7 @@ def conditions(found: dict[str, Condition], generation: int) -> list[Object]:
             "message": condition.message,
             "lastTransitionTime": instant(condition.since),
         }
-        for type_, condition in sorted(found.items())
+        for type_, condition in sorted(by_type.items())
     ]
 
 
@@ -106,7 +111,9 @@ def old_condition(type_: str, status: str, since: datetime, reason: str = "", me
     condition: Object = {"type": type_, "status": status, "lastTransitionTime": instant(since)}
     if status != "True":
         condition |= {"severity": "Info", "reason": reason}
-    return condition | {"message": message} if message else condition
+    if message:
+        condition["message"] = message
+    return condition
 
 
 def reference(kind: str, name: str, capi: str, namespace: str) -> Object:

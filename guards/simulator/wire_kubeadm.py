@@ -23,20 +23,25 @@ def control_plane(record: Pool, capi: str, namespace: str) -> Object:
 
 def _status(record: Pool, capi: str) -> Object:
     facts = record.status
-    new: Object = {
+    v1beta2: Object = {
         "readyReplicas": facts["ready"],
         "availableReplicas": facts["available"],
         "upToDateReplicas": facts["upToDate"],
         "conditions": [
-            each | {"observedGeneration": record.condition_generations[each["type"]]}
-            for each in conditions(record.conditions, record.observed)
+            condition | {"observedGeneration": record.condition_generations[condition["type"]]}
+            for condition in conditions(record.conditions, record.observed)
         ],
     }
     status: Object = {"replicas": facts["replicas"], "version": facts["version"], "observedGeneration": record.observed}
     if capi == "v1beta2":
-        return status | new | {"initialization": {"controlPlaneInitialized": True}}
-    old = {"initialized": True, "ready": True, "readyReplicas": facts["ready"], "updatedReplicas": facts["upToDate"]}
-    return status | old | {"v1beta2": new}
+        return status | v1beta2 | {"initialization": {"controlPlaneInitialized": True}}
+    v1beta1 = {
+        "initialized": True,
+        "ready": True,
+        "readyReplicas": facts["ready"],
+        "updatedReplicas": facts["upToDate"],
+    }
+    return status | v1beta1 | {"v1beta2": v1beta2}
 
 
 def config(record: Record, capi: str, namespace: str) -> Object:

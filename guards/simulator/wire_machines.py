@@ -55,7 +55,7 @@ def _machine_spec(record: MachineRecord, capi: str, namespace: str) -> Object:
 def _machine_status(record: MachineRecord, capi: str) -> Object:
     if not record.conditions:
         return {}
-    new = conditions(record.conditions, record.observed)
+    new_conditions = conditions(record.conditions, record.observed)
     status: Object = {"observedGeneration": record.observed, "phase": _phase(record)}
     if status["phase"] == "Running" and record.node_seen_at:
         status["lastUpdated"] = instant(record.node_seen_at)
@@ -64,13 +64,13 @@ def _machine_status(record: MachineRecord, capi: str) -> Object:
             "bootstrapDataSecretCreated": record.bootstrap_ready,
             "infrastructureProvisioned": record.infrastructure_ready,
         }
-        status["conditions"] = new
+        status["conditions"] = new_conditions
         status["deprecated"] = {"v1beta1": {"conditions": _old_conditions(record)}}
     else:
         status["bootstrapReady"] = record.bootstrap_ready
         status["infrastructureReady"] = record.infrastructure_ready
         status["conditions"] = _old_conditions(record)
-        status["v1beta2"] = {"conditions": new}
+        status["v1beta2"] = {"conditions": new_conditions}
     return status | _node_status(record, capi) | _addresses(record) | _deletion(record)
 
 
@@ -90,10 +90,13 @@ def _old_conditions(record: MachineRecord) -> list[Object]:
     In v1beta1, the Ready condition stays True when the Node fails or the Machine is deleting, so parsers must not rely
     on it.
     """
-    bootstrap, infrastructure = record.conditions["BootstrapConfigReady"], record.conditions["InfrastructureReady"]
+    bootstrap = record.conditions["BootstrapConfigReady"]
+    infrastructure = record.conditions["InfrastructureReady"]
     node = record.conditions["NodeHealthy"]
-    up = record.bootstrap_ready and record.infrastructure_ready
-    ready = old_condition("Ready", "True" if up else "False", max(bootstrap.since, infrastructure.since), "Waiting")
+    is_ready = record.bootstrap_ready and record.infrastructure_ready
+    ready = old_condition(
+        "Ready", "True" if is_ready else "False", max(bootstrap.since, infrastructure.since), "Waiting"
+    )
     return [
         old_condition("BootstrapReady", bootstrap.status, bootstrap.since, "WaitingForDataSecret"),
         old_condition("InfrastructureReady", infrastructure.status, infrastructure.since, "WaitingForInfrastructure"),
@@ -105,12 +108,12 @@ def _old_conditions(record: MachineRecord) -> list[Object]:
 def _node_status(record: MachineRecord, capi: str) -> Object:
     if not record.node_seen or record.node is None:
         return {}
-    reference_: Object = {"name": record.node_seen}
+    node_ref: Object = {"name": record.node_seen}
     if capi != "v1beta2":
-        reference_ |= {"apiVersion": "v1", "kind": "Node", "uid": record.node.boot_id}
+        node_ref |= {"apiVersion": "v1", "kind": "Node", "uid": record.node.boot_id}
     is_talos = record.config.kind == "TalosConfig"
     return {
-        "nodeRef": reference_,
+        "nodeRef": node_ref,
         "nodeInfo": {
             "architecture": "amd64",
             "bootID": record.node.boot_id,
@@ -130,10 +133,10 @@ def _addresses(record: MachineRecord) -> Object:
     """Return status.addresses, which the infrastructure provides long before there is a Node."""
     if not record.infrastructure_ready:
         return {}
-    found = [{"type": "InternalIP", "address": address} for address in (*record.virtual, record.address)]
+    addresses = [{"type": "InternalIP", "address": address} for address in (*record.virtual, record.address)]
     if record.node_seen:
-        found.append({"type": "Hostname", "address": record.node_seen})
-    return {"addresses": found}
+        addresses.append({"type": "Hostname", "address": record.node_seen})
+    return {"addresses": addresses}
 
 
 def _deletion(record: MachineRecord) -> Object:
@@ -166,9 +169,7 @@ def talos_config(record: Record, capi: str, namespace: str) -> Object:
 
 
 def talos_spec(pool: Pool, revision: str) -> Object:
-    """Return a TalosConfig spec that embeds `revision`, so that a pool's specs differ exactly when
-    their revisions do.
-    """
+    """Return a TalosConfig spec that differs, within a pool, exactly when `revision` does."""
     return {
         "generateType": "controlplane" if pool.scope == "control-plane" else "worker",
         "talosVersion": "v1.12",

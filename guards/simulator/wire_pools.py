@@ -8,10 +8,12 @@ from guards.simulator.wire_machines import talos_spec, template_spec
 
 
 def cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
-    always = {"ControlPlaneInitialized": "Initialized", "InfrastructureReady": "Ready"}
-    found = {type_: Condition("True", reason, "", record.created) for type_, reason in always.items()}
-    found["RemoteConnectionProbe"] = record.probe
-    new = conditions(found, record.generation)
+    by_type = {
+        "ControlPlaneInitialized": Condition("True", "Initialized", "", record.created),
+        "InfrastructureReady": Condition("True", "Ready", "", record.created),
+        "RemoteConnectionProbe": record.probe,
+    }
+    new_conditions = conditions(by_type, record.generation)
     spec: Object = {
         "infrastructureRef": reference("MetalCluster", record.name, capi, namespace),
         "controlPlaneRef": reference(record.control_plane_kind, record.control_plane, capi, namespace),
@@ -21,11 +23,11 @@ def cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     status: Object = {"observedGeneration": record.observed, "phase": "Provisioned"}
     if capi == "v1beta2":
         status["initialization"] = {"infrastructureProvisioned": True, "controlPlaneInitialized": True}
-        status |= {"conditions": new, "controlPlane": dict(record.control_plane_status)}
+        status |= {"conditions": new_conditions, "controlPlane": dict(record.control_plane_status)}
     else:
         status |= {"infrastructureReady": True, "controlPlaneReady": True}
         status["conditions"] = [old_condition("ControlPlaneInitialized", "True", record.created)]
-        status["v1beta2"] = {"conditions": new, "controlPlane": dict(record.control_plane_status)}
+        status["v1beta2"] = {"conditions": new_conditions, "controlPlane": dict(record.control_plane_status)}
     return envelope(record, capi, namespace, spec, status)
 
 
@@ -49,16 +51,19 @@ def control_plane(record: Pool, capi: str, namespace: str) -> Object:
 
 
 def _control_plane_status(record: Pool) -> Object:
-    facts, since = record.status, record.created
+    facts = record.status
+    since = record.created
     if not facts:
         return {}
-    found = [
+    old_conditions = [
         old_condition("Available", "True", since),
         old_condition("EtcdClusterHealthyCondition", str(facts["etcd"]), since, "EtcdClusterUnhealthy"),
         old_condition("MachinesCreated", "True", since),
     ]
     if "rolling" in facts:
-        found.append(old_condition("MachinesSpecUpToDate", str(not facts["rolling"]), since, "RollingUpdateInProgress"))
+        old_conditions.append(
+            old_condition("MachinesSpecUpToDate", str(not facts["rolling"]), since, "RollingUpdateInProgress")
+        )
     return {
         "replicas": facts["replicas"],
         "readyReplicas": facts["ready"],
@@ -68,7 +73,7 @@ def _control_plane_status(record: Pool) -> Object:
         "ready": facts["ready"] != 0,
         "bootstrapped": True,
         "observedGeneration": record.observed,
-        "conditions": found,
+        "conditions": old_conditions,
     }
 
 
@@ -77,7 +82,7 @@ def deployment(record: Pool, capi: str, namespace: str) -> Object:
     strategy: Object = {"type": record.strategy}
     if record.strategy == "RollingUpdate":
         strategy["rollingUpdate"] = {key: value for key, value in rolling.items() if value is not None}
-    spec = _replicated(record.name, record.replicas, record, capi, namespace)
+    spec = _shared_spec(record.name, record.replicas, record, capi, namespace)
     machine = spec["template"]["spec"]
     if capi == "v1beta2":
         spec["rollout"] = {"strategy": strategy}
@@ -87,20 +92,22 @@ def deployment(record: Pool, capi: str, namespace: str) -> Object:
         strategy["rollingUpdate"]["deletePolicy"] = spec.pop("deletePolicy")
     if record.drain_timeout != math.inf:
         limit = int(record.drain_timeout)
-        machine |= (
-            {"deletion": {"nodeDrainTimeoutSeconds": limit}} if capi == "v1beta2" else {"nodeDrainTimeout": f"{limit}s"}
-        )
+        if capi == "v1beta2":
+            machine["deletion"] = {"nodeDrainTimeoutSeconds": limit}
+        else:
+            machine["nodeDrainTimeout"] = f"{limit}s"
     if record.paused:
         spec["paused"] = True
-    return envelope(record, capi, namespace, spec, _counters(record, capi))
+    return envelope(record, capi, namespace, spec, _replica_status(record, capi))
 
 
 def machine_set(record: SetRecord, capi: str, namespace: str) -> Object:
-    spec = _replicated(record.deployment.name, record.replicas, record, capi, namespace)
-    return envelope(record, capi, namespace, spec, _counters(record, capi))
+    spec = _shared_spec(record.deployment.name, record.replicas, record, capi, namespace)
+    return envelope(record, capi, namespace, spec, _replica_status(record, capi))
 
 
-def _replicated(selector: str, replicas: int, record: Pool | SetRecord, capi: str, namespace: str) -> Object:
+def _shared_spec(selector: str, replicas: int, record: Pool | SetRecord, capi: str, namespace: str) -> Object:
+    """Return the part of the spec that a MachineDeployment shares with its MachineSets."""
     cluster_name = record.labels["cluster.x-k8s.io/cluster-name"]
     labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": selector}
     pool = record if isinstance(record, Pool) else record.deployment
@@ -113,27 +120,36 @@ def _replicated(selector: str, replicas: int, record: Pool | SetRecord, capi: st
             "spec": template_spec(record.template, pool.bootstrap, cluster_name, capi, namespace),
         },
     }
-    if order := pool.deletion_order:
-        spec |= {"deletion": {"order": order}} if capi == "v1beta2" else {"deletePolicy": order}
-    if pool.min_ready:
-        (spec["template"]["spec"] if capi == "v1beta2" else spec)["minReadySeconds"] = pool.min_ready
+    if capi == "v1beta2":
+        if pool.deletion_order:
+            spec["deletion"] = {"order": pool.deletion_order}
+        if pool.min_ready:
+            spec["template"]["spec"]["minReadySeconds"] = pool.min_ready
+    else:
+        if pool.deletion_order:
+            spec["deletePolicy"] = pool.deletion_order
+        if pool.min_ready:
+            spec["minReadySeconds"] = pool.min_ready
     return spec
 
 
-def _counters(record: Pool | SetRecord, capi: str) -> Object:
+def _replica_status(record: Pool | SetRecord, capi: str) -> Object:
+    """Return the status of a MachineDeployment or MachineSet. Each API version nests the other one's fields."""
     facts = record.status
     if not facts:
         return {}
-    replicas, available = facts["replicas"], facts["available"]
-    new = {"readyReplicas": facts["ready"], "availableReplicas": available, "upToDateReplicas": facts["upToDate"]}
-    old: Object = {"readyReplicas": available, "availableReplicas": available}
+    replicas = facts["replicas"]
+    available = facts["available"]
+    v1beta2 = {"readyReplicas": facts["ready"], "availableReplicas": available, "upToDateReplicas": facts["upToDate"]}
+    v1beta1: Object = {"readyReplicas": available, "availableReplicas": available}
     if "updated" in facts:
-        old["updatedReplicas"] = facts["updated"]
-    blocked = facts.get("blocked")
-    message = f"Scaling up from {replicas} to {record.replicas} replicas is blocked because:\n* {blocked}"
-    found = {"ScalingUp": Condition("True", "ScalingUp", message, record.created)} if blocked else {}
-    new_conditions = conditions(found, record.observed)
+        v1beta1["updatedReplicas"] = facts["updated"]
+    by_type = {}
+    if cause := facts.get("blocked"):
+        message = f"Scaling up from {replicas} to {record.replicas} replicas is blocked because:\n* {cause}"
+        by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created)
+    new_conditions = conditions(by_type, record.observed)
     status: Object = {"replicas": replicas, "observedGeneration": record.observed}
     if capi == "v1beta2":
-        return status | new | {"conditions": new_conditions, "deprecated": {"v1beta1": old}}
-    return status | old | {"v1beta2": new | {"conditions": new_conditions}}
+        return status | v1beta2 | {"conditions": new_conditions, "deprecated": {"v1beta1": v1beta1}}
+    return status | v1beta1 | {"v1beta2": v1beta2 | {"conditions": new_conditions}}

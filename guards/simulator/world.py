@@ -12,7 +12,7 @@ from guards.simulator.community import reconcile_community
 from guards.simulator.control_plane import add_hooks, reconcile_control_plane
 from guards.simulator.deployments import reconcile_deployment, sets_of
 from guards.simulator.engine import Action
-from guards.simulator.founding import INITIAL, SPACING, found_cluster, found_control_plane, found_workers
+from guards.simulator.founding import INITIAL, SPACING, create_cluster, create_control_plane, create_workers
 from guards.simulator.kubeadm import reconcile_kubeadm
 from guards.simulator.records import MachineRecord, Pool
 from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, State
@@ -66,13 +66,15 @@ class World(State):
         Tests and the `rehearse` command use them to measure the cluster's true state.
         """
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
-        self.enforce, self.provider = enforce, provider
-        self.cluster = found_cluster(self, cluster, control_plane or f"{cluster}-cp")
-        self.control_plane = found_control_plane(self, control_planes, version)
-        found_workers(self, workers, version)
+        self.enforce = enforce
+        self.provider = provider
+        self.cluster = create_cluster(self, cluster, control_plane or f"{cluster}-cp")
+        self.control_plane = create_control_plane(self, control_planes, version)
+        create_workers(self, workers, version)
         if provider in HOOKS:
             add_hooks(self, self.machines(self.control_plane), HOOKS[provider])
-            self.admission.gates_delete, self.admission.hook = True, HOOKS[provider]
+            self.admission.gates_delete = True
+            self.admission.hook = HOOKS[provider]
         if provider == KUBEADM:
             self.reconcile(self.control_plane)  # the events so far are older than the last machine
         if enforce:
@@ -84,17 +86,21 @@ class World(State):
 
     def advance(self, seconds: float, wakes: Callable[[], bool] = lambda: False) -> None:
         """Advance the simulation by `seconds`, or until shortly after `wakes` returns true."""
-        self.engine.advance(seconds, lambda: self._fire() or wakes())
 
-    def _fire(self) -> bool:
-        due = [trigger for trigger in self._triggers if trigger[0]()]
-        for trigger in due:
-            self._triggers.remove(trigger)
-            trigger[1]()
+        def after_event() -> bool:
+            self._run_callbacks()
+            return wakes()
+
+        self.engine.advance(seconds, after_event)
+
+    def _run_callbacks(self) -> None:
+        due = [(condition, action) for condition, action in self._triggers if condition()]
+        for condition, action in due:
+            self._triggers.remove((condition, action))
+            action()
         self.etcd.poll()
         for action in self.each_event:
             action()
-        return False
 
     def at(self, seconds: float, action: Action) -> None:
         """Schedule `action` for `seconds` after the simulation's start."""
@@ -144,17 +150,14 @@ class World(State):
         self.engine.after(self.timings.notice[1], self.look_again)
 
     def nudge(self, name: str) -> None:
-        """Change an annotation on the pool, so that its controller reconciles at once instead of waiting out its retry
-        back-off.
-        """
+        """Change an annotation on the pool, so that its controller reconciles without waiting for its back-off."""
         pool = self.pool(name)
         pool.annotations[NUDGE_ANNOTATION] = str(self.version)
         self.touch(pool)
         self.poke(pool)
 
     def plan(self, name: str, **durations: float) -> None:
-        """Set how many seconds the lifecycle steps of an existing or future machine take, as in `plan("w-3",
-        drain=300)`.
+        """Set the seconds that steps of an existing or future machine take, as in `plan("w-3", drain=300)`.
 
         A duration of NEVER makes the machine hang at that step.
         """
@@ -173,15 +176,11 @@ class World(State):
         return self.etcd.loss is not None
 
     def etcd_lost_by(self, *uids: str) -> bool:
-        """Return whether etcd lost quorum because an API client rebooted or deleted a Machine (one of `uids`, if any
-        are given).
-        """
+        """Return whether etcd lost quorum because a client rebooted or deleted one of these Machines, or any."""
         self.etcd.poll()
         return self.etcd.lost_by(uids)
 
     def down_now(self, scope: str) -> int:
-        """Return how many replicas of `scope` (control-plane or workers) are actually down,
-        whatever the API reports.
-        """
-        slots = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
-        return slots - sum(m.serving for m in self.machines() if m.pool.scope == scope)
+        """Return how many replicas of the control plane or of the workers are down, whatever the API reports."""
+        replicas = sum(pool.replicas for pool in self.pools() if pool.scope == scope)
+        return replicas - sum(machine.serving for machine in self.machines() if machine.pool.scope == scope)

@@ -64,7 +64,7 @@ def example_play(name: str, settings: Settings) -> Play:
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE.workers[0]
     typed = " ".join((name, *flags(settings.given)))
     staged = _staged(cluster, [Struck(fault, pool)], [pool], settings)
-    return Play(fault.name, fault.story, typed, settings.seed, *staged)
+    return Play(fault.name, fault.description, typed, settings.seed, *staged)
 
 
 def commit_play(
@@ -80,7 +80,7 @@ def commit_play(
     struck = [_struck(fault, blueprint, pools) for fault in faults]
     in_order = sorted(pools, key=lambda pool: pool is not blueprint.control_plane)
     sizes = ", ".join(f"{pool.name} ({pool.replicas}{', exempt' if pool.exempt else ''})" for pool in in_order)
-    wrong = "".join(f"; {each.fault.story} ({each.pool.name})" for each in struck)
+    wrong = "".join(f"; {each.fault.description} ({each.pool.name})" for each in struck)
     summary = f"a commit replaces {sizes}{wrong}{_other_parameters(blueprint, struck, given)}"
     if given.get("enforce") != "false":
         summary += _assumptions(blueprint)
@@ -154,7 +154,7 @@ def _staged(
     parameters = run_parameters(_parameters(blueprint, struck, settings.given))
     world = committed(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
     for each in struck:
-        each.fault.strike(Stage(world, world.pool(each.pool.name), parameters.stuck_after.total_seconds()))
+        each.fault.inject(Stage(world, world.pool(each.pool.name), parameters.stuck_after.total_seconds()))
     return world, parameters
 
 

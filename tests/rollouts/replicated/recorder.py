@@ -4,7 +4,7 @@ import math
 from bisect import bisect_right
 
 from guards.simulator.control_plane import next_to_go, outdated_in
-from guards.simulator.deployments import deletion_order, first_to_lower, joins_during_an_upgrade, machines_of
+from guards.simulator.deployments import deletion_order, joins_during_an_upgrade, machines_of
 from guards.simulator.records import MachineRecord, Template
 from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.cluster import SlowCluster, identity
@@ -13,6 +13,7 @@ from tests.rollouts.replicated.model.hooks import AFTER
 from tests.rollouts.replicated.repository import apply_spec, flaw_of, stores
 from tests.rollouts.replicated.slow_api import Admitted
 from tests.rollouts.replicated.storage import Storage
+from tests.support.simulator.scale_downs import first_to_lower
 
 
 def spec_of(template: Template) -> str:
