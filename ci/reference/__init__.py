@@ -36,10 +36,10 @@ def _with_start(page: str, generated: str) -> str:
 
 def _with_rows(page: str, header: str, catalogue: Mapping[str, str]) -> str:
     rows = "".join(f"| `{entry}` | {text} |\n" for entry, text in catalogue.items())
-    found, count = re.subn(rf"{re.escape(header)}(\|.*\n)*", lambda _: header + rows, page)
+    updated, count = re.subn(rf"{re.escape(header)}(\|.*\n)*", lambda _: header + rows, page)
     if count != 1:
         raise ValueError(f"{count} tables with the header {header.splitlines()[0]!r}, expected 1")
-    return found
+    return updated
 
 
 PAGES: dict[str, Callable[[str], str]] = {

@@ -4,7 +4,7 @@ import inspect
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import typer
 from typer.core import TyperCommand
@@ -13,8 +13,14 @@ from guards.parameters import ASKED
 from guards.shared.cli_hints import MODULE, PROGRAM
 from workflows.terminal.tasks import TASKS
 
-Row = tuple[str, str, str]
-"""An option or argument: usage, default and description."""
+
+class Row(NamedTuple):
+    """An option or an argument."""
+
+    usage: str
+    default: str
+    description: str
+
 
 SHARED = ("kubeconfig", "context", "namespace", "site", "cluster_name", "cluster_namespace")
 RUN_PARAMETERS = tuple(knob.field for knob in ASKED if knob.field not in SHARED)
@@ -26,8 +32,7 @@ EXIT_CODES = "exit codes:"
 def cli_reference(root: Any, exit_codes: str) -> str:
     """Return the reference page of `root`, a click group. `exit_codes` is the table of that section."""
     commands = dict(_commands(root))
-    uses = Counter((each.name, _row(each)) for command in commands.values() for each in command.params)
-    common = {name: row for (name, row), _ in reversed(uses.most_common())}
+    common = _most_common_rows(commands)
     groups = {title: [common[name] for name in names] for title, names in GROUPS.items()}
     parts = [
         "# CLI reference",
@@ -54,6 +59,17 @@ def cli_reference(root: Any, exit_codes: str) -> str:
     return "\n\n".join(filter(None, parts)) + "\n"
 
 
+def _most_common_rows(commands: dict[str, Any]) -> dict[str, Row]:
+    """Return each option as most commands describe it. A command that differs lists the option itself."""
+    uses: Counter[tuple[str, Row]] = Counter()
+    for command in commands.values():
+        uses.update((parameter.name, _row(parameter)) for parameter in command.params)
+    rows: dict[str, Row] = {}
+    for (name, row), _ in uses.most_common():
+        rows.setdefault(name, row)
+    return rows
+
+
 def _names_of(task: str, commands: dict[str, Any]) -> Iterator[str]:
     """Yield the commands of a task, with each subcommand in place of its group."""
     for first_word in TASKS[task]:
@@ -74,7 +90,7 @@ def _run_parameters(options: dict[str, Row]) -> str:
     for parameter in ASKED:
         if parameter.field in RUN_PARAMETERS:
             usage, default, description = options[parameter.field]
-            rows.append((f"{usage}<br>`{parameter.name}`", default, description))
+            rows.append(Row(f"{usage}<br>`{parameter.name}`", default, description))
     return _options(rows)
 
 
@@ -87,14 +103,23 @@ def _commands(group: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def _section(name: str, command: Any, groups: dict[str, list[Row]]) -> Iterator[str]:
-    rows = [_row(each) for each in command.params]
+    rows = [_row(parameter) for parameter in command.params]
     yield f"### {name}"
     yield inspect.cleandoc(command.help)
-    yield _options(row for row in rows if not any(row in group for group in groups.values()))
+    shared = set().union(*groups.values())
+    yield _options(row for row in rows if row not in shared)
     for title, group in groups.items():
-        if flags := [f"`{re.findall(r'--[a-z-]+', row[0])[0]}`" for row in group if row in rows]:
-            yield f"[{title}](#{anchor(title)}): {'all' if len(flags) == len(group) else ', '.join(flags)}."
-    yield from map(_paragraph, command.epilog.partition(EXIT_CODES)[0].replace("\b\n", "").strip().split("\n\n"))
+        flags = [f"`{_long_flag(row)}`" for row in group if row in rows]
+        if flags:
+            listed = "all" if len(flags) == len(group) else ", ".join(flags)
+            yield f"[{title}](#{anchor(title)}): {listed}."
+    epilog = command.epilog.partition(EXIT_CODES)[0]  # the page has one table of them
+    for paragraph in epilog.replace("\b\n", "").strip().split("\n\n"):
+        yield _paragraph(paragraph)
+
+
+def _long_flag(row: Row) -> str:
+    return str(re.findall(r"--[a-z-]+", row.usage)[0])
 
 
 def _paragraph(text: str) -> str:
@@ -111,18 +136,28 @@ def _row(parameter: Any) -> Row:
     if parameter.param_type_name == "argument":
         usage = parameter.metavar
     text, _, stated = (parameter.help or "").partition(" [default: ")
-    plain = "" if parameter.default in (None, "") or parameter.default is False else f"`{parameter.default}`"
-    return f"`{usage}`", "required" if parameter.required else stated.removesuffix("]") or plain, text
+    if parameter.required:
+        default = "required"
+    elif stated:
+        default = stated.removesuffix("]")
+    elif parameter.default in (None, "") or parameter.default is False:
+        default = ""
+    else:
+        default = f"`{parameter.default}`"
+    return Row(f"`{usage}`", default, text)
 
 
 def _options(rows: Iterable[Row]) -> str:
-    found = list(rows)
-    return table(("Option", "Default", "Description"), found) if found else ""
+    rows = list(rows)
+    return table(("Option", "Default", "Description"), rows) if rows else ""
 
 
 def table(header: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
-    lines = (header, ("---",) * len(header), *rows)
-    return "\n".join("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in lines)
+    lines = []
+    for row in (header, ("---",) * len(header), *rows):
+        cells = [cell.replace("|", "\\|") for cell in row]
+        lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join(lines)
 
 
 def anchor(title: str) -> str:

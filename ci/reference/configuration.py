@@ -56,12 +56,12 @@ def _locate(node: Schema, path: str, definitions: dict[str, Schema], paths: dict
 
     A definition that is used in several places gets the least deeply nested one.
     """
-    found = {}
+    children = {}
     for key, value in node["properties"].items():
         for name, suffix in _references(value):
             if name not in paths and definitions[name].get("properties"):
-                found[name] = paths[name] = f"{path}{key}{suffix}"
-    for name, place in found.items():
+                children[name] = paths[name] = f"{path}{key}{suffix}"
+    for name, place in children.items():
         _locate(definitions[name], f"{place}.", definitions, paths)
 
 
@@ -70,24 +70,27 @@ def _references(node: Schema, suffix: str = "") -> Iterator[tuple[str, str]]:
         yield node["$ref"].rpartition("/")[2], suffix
     if "items" in node:
         yield from _references(node["items"], "[]")
-    for each in node.get("anyOf", ()):
-        yield from _references(each, suffix)
+    for variant in node.get("anyOf", ()):
+        yield from _references(variant, suffix)
 
 
 def _section(title: str, node: Schema, paths: dict[str, str]) -> Iterator[str]:
     level = min(2 + title.count("."), 4)  # the table of contents omits level 4, whose titles are too long for it
     yield f"{'#' * level} {title}\n\n{HEADER}"
     for key, value in node["properties"].items():
-        default = value.get("default")
-        shown = (
-            f"`{default if isinstance(default, str) else json.dumps(default)}`"
-            if isinstance(default, str | int)
-            else ""
-        )
+        default = "required" if key in node.get("required", ()) else _default(value)
         text = with_links(" ".join(value["description"].split()))
-        required = key in node.get("required", ())
-        yield f"| `{key}` | {_type(value, paths)} | {'required' if required else shown} | {text} |"
+        yield f"| `{key}` | {_type(value, paths)} | {default} | {text} |"
     yield ""
+
+
+def _default(node: Schema) -> str:
+    default = node.get("default")
+    if isinstance(default, str):
+        return f"`{default}`"
+    if isinstance(default, int):
+        return f"`{json.dumps(default)}`"  # spells a boolean as YAML does
+    return ""
 
 
 def _type(node: Schema, paths: dict[str, str]) -> str:
@@ -95,7 +98,7 @@ def _type(node: Schema, paths: dict[str, str]) -> str:
         path = paths.get(node["$ref"].rpartition("/")[2])
         return f"[object](#{re.sub(r'[^a-z]', '', path.lower())})" if path else ""
     if "anyOf" in node:
-        return " or ".join(filter(None, (_type(each, paths) for each in node["anyOf"])))
+        return " or ".join(filter(None, (_type(variant, paths) for variant in node["anyOf"])))
     if "items" in node:
         item = _type(node["items"], paths)
         return f"list of ({item})" if " or " in item else f"list of {item}"

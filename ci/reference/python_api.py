@@ -17,7 +17,8 @@ _WIDTH = 100
 
 def python_api(page: str) -> str:
     """Return the page with the part after the MARKER comment regenerated from docstrings."""
-    workflows, guards = import_module("workflows"), import_module("guards")
+    workflows = import_module("workflows")
+    guards = import_module("guards")
     of_workflows = _public(
         workflows, "Site.load", "Site.with_hooks", "Fault.never_boots", "Fault.power_off", "Fault.failing_check"
     )
@@ -43,7 +44,9 @@ def _rank(name: str, public: dict[str, Any]) -> int:
     value = public[name.partition(".")[0]]
     if not inspect.isclass(value):
         return 1
-    return 3 if issubclass(value, Exception) else 2 if is_dataclass(value) else 0
+    if issubclass(value, Exception):
+        return 3
+    return 2 if is_dataclass(value) else 0
 
 
 def _entry(name: str, value: Any) -> str:
@@ -55,24 +58,28 @@ def _entry(name: str, value: Any) -> str:
         parts = [f"```python\n{_signature(name, node)}\n```", text]
     elif is_dataclass(value):
         parts = [text, "\n".join(_attributes(node))]
+    elif issubclass(value, Exception):
+        parts = [text, f"Subclass of `{value.__base__.__name__}`."]
     else:
-        parts = [text, *([f"Subclass of `{value.__base__.__name__}`."] if issubclass(value, Exception) else [])]
+        parts = [text]
     return "\n\n".join([f"### `{name}`", *filter(None, parts)])
 
 
 def _signature(name: str, node: ast.FunctionDef) -> str:
     assert node.returns
-    given = node.args
-    defaults = [*[None] * (len(given.args) - len(given.defaults)), *given.defaults, *given.kw_defaults]
-    arguments = [
-        _code(argument) + (f" = {ast.unparse(default)}" if default else "")
-        for argument, default in zip([*given.args, *given.kwonlyargs], defaults, strict=True)
-        if argument.arg not in ("cls", "self")
-    ]
-    if given.kwonlyargs:
-        arguments.insert(-len(given.kwonlyargs), "*")
-    if given.kwarg:
-        arguments.append(f"**{_code(given.kwarg)}")
+    declared = node.args
+    required = [None] * (len(declared.args) - len(declared.defaults))
+    defaults = [*required, *declared.defaults, *declared.kw_defaults]
+    arguments = []
+    for argument, default in zip([*declared.args, *declared.kwonlyargs], defaults, strict=True):
+        if default:
+            arguments.append(f"{_code(argument)} = {ast.unparse(default)}")
+        elif argument.arg not in ("cls", "self"):
+            arguments.append(_code(argument))
+    if declared.kwonlyargs:
+        arguments.insert(-len(declared.kwonlyargs), "*")
+    if declared.kwarg:
+        arguments.append(f"**{_code(declared.kwarg)}")
     inner = ", ".join(arguments)
     if len(inner) > _WIDTH:
         inner = "".join(f"\n    {argument}," for argument in arguments) + "\n"

@@ -43,7 +43,8 @@ def drill(  # noqa: PLR0913 - the flags of the command
     Raises:
         RunError: The drill could not be submitted or read, or the timeout expired (exit code 124).
     """
-    target, limit = target_of(site, cluster, None, namespace), limit_of(timeout)
+    target = target_of(site, cluster, None, namespace)
+    limit = limit_of(timeout)
     with public_errors(), closing(connector(kubeconfig, context, service)()) as backend:
         name, rows = perform(backend, target, limit, lambda _: None)
     return DrillResult(name, tuple(rows))

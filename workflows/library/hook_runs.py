@@ -21,10 +21,13 @@ from workflows.manifests import step_image
 from workflows.manifests.hook_source import VARIABLE
 from workflows.manifests.hook_values import SAMPLES, is_always_empty
 from workflows.manifests.hooks import ENCODED, template_of
+from workflows.manifests.metadata import Manifest
 from workflows.site import Hook, Site, SiteError
 from workflows.site.hook_levels import as_hook, in_order
 from workflows.site.model import as_site
 
+_INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([\w-]+) *\}\}")
+# A module that is None in sys.modules cannot be imported.
 _START = "import runpy, sys; sys.modules.update(dict.fromkeys({hidden})); runpy.run_path('script', run_name='__main__')"
 
 
@@ -66,62 +69,90 @@ def run_hook(
         SiteError: There is no such hook, `export` would reject it, or a run never gives it one of the `values`.
         TimeoutExpired: The hook exceeded its `timeout`. This is the exception of `subprocess`.
     """
-    site, given = as_site(site), dict(values or {})
-    hook = _hook(site, phase, name)
-    name = hook.name
-    settable = [*(each for each in hook.values if not is_always_empty(each, Phase(phase))), *hook.with_]
-    for key, value in given.items():
-        if key not in settable:
-            raise SiteError(f"{phase} hook {name} never gets {key}; it gets {', '.join(settable)}")
-        if not isinstance(value, str):
-            raise SiteError(f"{phase} hook {name} gets only strings; pass {key} as {described(str(value))}")
-    constants = {key: given.pop(key, text) for key, text in hook.with_.items()}
+    site = as_site(site)
+    overrides = dict(values or {})
+    hook = _find_hook(site, phase, name)
+    _require_settable(hook, Phase(phase), overrides)
+
+    # The entries of `with` are part of the exported template, whereas the run's values are its inputs.
+    constants = {key: overrides.pop(key, text) for key, text in hook.with_.items()}
     script = template_of(site, Phase(phase), hook.model_copy(update={"with_": constants})).get("script", {})
-    variables = {each["name"]: each["value"] for each in script.get("env", []) if "value" in each}
+    inputs = dict.fromkeys(hook.values, "") | SAMPLES[Phase(phase)] | overrides
+    encoded = base64.b64encode(json.dumps(inputs).encode()).decode()
+    variables = _variables(script, inputs | constants | {ENCODED: encoded})
     if VARIABLE not in variables:
-        raise SiteError(f"{phase} hook {name} is not a @script function, so only a pod can run it")
-    inputs = dict.fromkeys(hook.values, "") | SAMPLES[Phase(phase)] | given
-    inputs |= constants | {ENCODED: base64.b64encode(json.dumps(inputs).encode()).decode()}
-    for key, text in variables.items():
-        variables[key] = re.sub(r"\{\{ *inputs\.parameters\.([\w-]+) *\}\}", lambda m: inputs.get(m[1], m[0]), text)
+        raise SiteError(f"{phase} hook {hook.name} is not a @script function, so only a pod can run it")
+
     hidden = _not_in_step_image() if script["image"] == site.image.reference else []
+    return _execute(script["source"], variables | dict(env or {}), hidden, hook.seconds)
+
+
+def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> None:
+    settable = [name for name in hook.values if not is_always_empty(name, phase)]
+    settable += hook.with_
+    for key, value in values.items():
+        if key not in settable:
+            raise SiteError(f"{phase} hook {hook.name} never gets {key}; it gets {', '.join(settable)}")
+        if not isinstance(value, str):
+            raise SiteError(f"{phase} hook {hook.name} gets only strings; pass {key} as {described(str(value))}")
+
+
+def _variables(script: Manifest, inputs: Mapping[str, str]) -> dict[str, str]:
+    """Return the script's environment variables, with the inputs filled in as Argo does."""
+    variables = {}
+    for variable in script.get("env", []):
+        if "value" in variable:  # only a cluster can resolve a `valueFrom`
+            variables[variable["name"]] = _INPUT_TAG.sub(lambda tag: inputs.get(tag[1], tag[0]), variable["value"])
+    return variables
+
+
+def _execute(source: str, variables: dict[str, str], hidden_packages: list[str], timeout: int) -> HookResult:
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "script").write_text(script["source"], encoding="utf-8")
-        own = {"HOME": folder, "PYTHONUTF8": "1", "PYTHONUNBUFFERED": "1"}
-        own |= {key: os.environ[key] for key in ("PATH", "SYSTEMROOT") if key in os.environ}  # Windows needs the second
-        done = subprocess.run(  # noqa: S603 - the user's own hook
-            [sys.executable, "-c", _START.format(hidden=hidden)],
+        Path(folder, "script").write_text(source, encoding="utf-8")
+        environment = {"HOME": folder, "PYTHONUTF8": "1", "PYTHONUNBUFFERED": "1"}
+        for key in ("PATH", "SYSTEMROOT"):  # Windows needs the second
+            if key in os.environ:
+                environment[key] = os.environ[key]
+        process = subprocess.run(  # noqa: S603 - the user's own hook
+            [sys.executable, "-c", _START.format(hidden=hidden_packages)],
             cwd=folder,
-            env=own | variables | dict(env or {}),
+            env=environment | variables,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             encoding="utf-8",
             errors="replace",
-            timeout=hook.seconds,
+            timeout=timeout,
         )
-    return HookResult(done.returncode, done.stdout.removesuffix("\n"), done.stderr)
+    return HookResult(process.returncode, process.stdout.removesuffix("\n"), process.stderr)
 
 
-def _hook(site: Site, phase: str, given: str | Callable[..., object] | Hook) -> Hook:
-    known = {(each.value, hook.name): hook for each in Phase for hook in in_order(site, each)}
-    if isinstance(given, str):
-        if (phase, given) not in known:
-            raise SiteError(f"there is no {phase} hook {given}; the hooks: {', '.join(map(' '.join, known)) or 'none'}")
-        return known[phase, given]
+def _find_hook(site: Site, phase: str, wanted: str | Callable[..., object] | Hook) -> Hook:
+    if isinstance(wanted, str):
+        return _hook_named(site, phase, wanted)
     if phase not in set(Phase):
         raise SiteError(f"phase is {described(phase)}, expected one of {', '.join(Phase)}")
     # An entry of the config has the hook's `with` and its other settings.
-    entries = [hook for hook in in_order(site, Phase(phase)) if _runs(site, hook, given)]
+    entries = [hook for hook in in_order(site, Phase(phase)) if _runs_function(site, hook, wanted)]
     if len(entries) > 1:
         names = ", ".join(hook.name for hook in entries)
         raise SiteError(f"the {phase} hooks {names} all run that function. Next: pass one of these names")
     try:
-        return entries[0] if entries else as_hook(given)
+        return entries[0] if entries else as_hook(wanted)
     except ValueError as error:
         raise SiteError(f"run_hook: {error}") from error
 
 
-def _runs(site: Site, hook: Hook, function: object) -> bool:
+def _hook_named(site: Site, phase: str, name: str) -> Hook:
+    known = []
+    for hook_phase in Phase:
+        for hook in in_order(site, hook_phase):
+            if (hook_phase.value, hook.name) == (phase, name):
+                return hook
+            known.append(f"{hook_phase} {hook.name}")
+    raise SiteError(f"there is no {phase} hook {name}; the hooks: {', '.join(known) or 'none'}")
+
+
+def _runs_function(site: Site, hook: Hook, function: object) -> bool:
     if not isinstance(hook.python, str):
         return hook.python is function
     file, _, attribute = hook.python.rpartition(":")

@@ -38,11 +38,14 @@ def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> mod
     """
     if not isinstance(workflow_template, WorkflowTemplate):
         raise SiteError(f"workflow_template is {described(workflow_template)}, expected a Hera WorkflowTemplate")
-    found = {str(each.name): each for each in workflow_template.templates if isinstance(each, models.Template)}
-    if name not in found:
-        hint = did_you_mean(str(name), found) or f"; the steps: {', '.join(found)}"
+    by_name = {}
+    for candidate in workflow_template.templates:
+        if isinstance(candidate, models.Template):
+            by_name[str(candidate.name)] = candidate
+    if name not in by_name:
+        hint = did_you_mean(str(name), by_name) or f"; the steps: {', '.join(by_name)}"
         raise SiteError(f"the WorkflowTemplate has no step {described(name)}{hint}")
-    return found[name]
+    return by_name[name]
 
 
 def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate, CronWorkflow]:

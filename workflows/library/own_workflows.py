@@ -65,14 +65,9 @@ def rollout(
         _require_runnable(site, workflow)
         arguments = _cluster_arguments(site, cluster) | _run_arguments(parameters)
     _require_options(options)
-    if not _is_expression(cluster) and any(_holds(each, arguments["cluster"]) for each in _context.pieces or ()):
-        cause = (
-            f"the Workflow or template holds the mutex of {arguments['cluster']}, so the run would wait for it for ever"
-        )
-        raise RunError(f"{cause}. Next: move the mutex to the templates that need it")
-    name = name or ("rollout" if _is_expression(cluster) else cluster.rpartition("/")[2].replace(".", "-"))
-    if not (isinstance(name, str) and re.fullmatch(r"[a-zA-Z0-9][-a-zA-Z0-9]*", name)):
-        raise RunError(f"the step's name is {described(name)}. Next: pass a name of letters, digits and hyphens")
+    if not _is_expression(cluster):
+        _require_free_mutex(arguments["cluster"])
+    name = _step_name(name, cluster)
     if site.argo.instance_id:
         workflow.labels = instance_labels(site.argo.instance_id) | (workflow.labels or {})
     targets = _known_targets(site, arguments["cluster"], options.get("with_items"))
@@ -97,13 +92,14 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         key = _cluster_arguments(site, cluster)["cluster"]
     if _is_expression(cluster):
         # A wrong key would lock nothing, and nothing would show it.
-        namespace, namespaces = cluster.partition("/")[0], sorted({each.namespace for each in site.enforced})
+        namespace = cluster.partition("/")[0]
+        namespaces = sorted({enforced.namespace for enforced in site.enforced})
         if "/" not in cluster or not (_is_expression(namespace) or namespace in namespaces):
             raise RunError(
                 f"{cluster} names no namespace of an enforced cluster ({', '.join(namespaces) or 'none'}). Next: pass "
                 "NAMESPACE/NAME, with an expression for either part"
             )
-    elif key not in (f"{each.namespace}/{each.name}" for each in site.enforced):
+    elif key not in (f"{enforced.namespace}/{enforced.name}" for enforced in site.enforced):
         cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
         raise RunError(f"{cause}. Next: set enforce: true")
     return models.Synchronization(mutexes=[models.Mutex(namespace=LOCK_NAMESPACE, name=key)])
@@ -189,7 +185,7 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
     """Return the step's inputs that select the cluster. The pod looks an expression's value up in `clusters`."""
     if not isinstance(cluster, str):
         raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
-    listed = [f"{each.namespace}/{each.name}" for each in site.clusters]
+    listed = [f"{entry.namespace}/{entry.name}" for entry in site.clusters]
     if _is_expression(cluster):
         return {"cluster": cluster, "clusters": ",".join(listed)}
     key = "/".join(find_cluster(cluster, listed))
@@ -199,8 +195,9 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
 def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     """Return the run parameters as text. The pod validates what only Argo can evaluate."""
     texts = texts_of(parameters)
-    if named := [each for each in submit_step.OF_THE_CLUSTER if each in texts]:
-        raise RunError(f"the parameter {named[0]} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
+    for name in submit_step.OF_THE_CLUSTER:
+        if name in texts:
+            raise RunError(f"the parameter {name} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
     known = {name: text for name, text in texts.items() if text and not _is_expression(text)}
     read_parameters({"clusterName": "any", **known})
     return texts
@@ -214,7 +211,23 @@ def _require_options(options: Mapping[str, object]) -> None:
             raise RunError(f"rollout() sets the step's {key} itself. Next: pass run parameters as the third argument")
 
 
-def _holds(block: object, key: str) -> bool:
-    synchronization = getattr(block, "synchronization", None)  # `parallel()` has none
-    held = synchronization.mutexes if synchronization else None
-    return any((each.namespace, each.name) == (LOCK_NAMESPACE, key) for each in held or ())
+def _require_free_mutex(key: str) -> None:
+    for block in _context.pieces or ():
+        synchronization = getattr(block, "synchronization", None)  # `parallel()` has none
+        if not synchronization:
+            continue
+        for held in synchronization.mutexes or ():
+            if (held.namespace, held.name) == (LOCK_NAMESPACE, key):
+                raise RunError(
+                    f"the Workflow or template holds the mutex of {key}, so the run would wait for it for ever. "
+                    "Next: move the mutex to the templates that need it"
+                )
+
+
+def _step_name(name: str | None, cluster: str) -> str:
+    if not name and _is_expression(cluster):
+        return "rollout"
+    name = name or cluster.rpartition("/")[2].replace(".", "-")
+    if not (isinstance(name, str) and re.fullmatch(r"[a-zA-Z0-9][-a-zA-Z0-9]*", name)):
+        raise RunError(f"the step's name is {described(name)}. Next: pass a name of letters, digits and hyphens")
+    return name

@@ -121,11 +121,11 @@ def submit(  # noqa: PLR0913 - the flags of the command
     """
     target = target_of(site, cluster, parameters, namespace)
     with public_errors():
-        opens = connector(kubeconfig, context, service)
-        with closing(opens()) as backend:
+        open_backend = connector(kubeconfig, context, service)
+        with closing(open_backend()) as backend:
             created = workflow.submit(backend, target, workflow.submission(target), dry_run=dry_run)
     name = created["metadata"]["name"]
-    return Run(name, target.namespace, backend.connection.server, dry_run, created, opens)
+    return Run(name, target.namespace, backend.connection.server, dry_run, created, open_backend)
 
 
 def wait(  # noqa: PLR0913
@@ -193,20 +193,20 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
     Raises:
         RunError: It failed, or needs `yes` for a right that amounts to admin or to replace a hand-made kubeconfig.
     """
-    said: list[str] = []
+    messages: list[str] = []
 
     def agree(warnings: list[str]) -> None:
         if not yes:
             raise RunError(f"{'; '.join(warnings)}. Next: pass yes=True")
-        said.extend(f"warning: {each}" for each in warnings)
+        messages.extend(f"warning: {warning}" for warning in warnings)
 
     with public_errors():
         site = as_site(site)
         request = Request.of(site, target_of(site, cluster, None, None), undo=False)
         access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
-            request.run(client, access, server, store_only=False, agree=agree, tell=said.append)
-    return said
+            request.run(client, access, server, store_only=False, agree=agree, tell=messages.append)
+    return messages
 
 
 def target_of(
@@ -220,12 +220,12 @@ def target_of(
         raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
     if not isinstance(namespace, str | None):
         raise RunError(f"namespace is {described(namespace)}, expected a name")
-    given = {} if cluster is None else {"clusterName": cluster}
+    values = {} if cluster is None else {"clusterName": cluster}
     for name, text in texts_of(parameters).items():
-        if given.setdefault(name, text) != text:
+        if values.setdefault(name, text) != text:
             raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")
     with public_errors():
-        return resolve(as_site(site), namespace, given, _HINTS)
+        return resolve(as_site(site), namespace, values, _HINTS)
 
 
 def texts_of(parameters: RunParameters | None) -> dict[str, str]:
@@ -238,7 +238,9 @@ def texts_of(parameters: RunParameters | None) -> dict[str, str]:
 def limit_of(timeout: float | timedelta | None) -> timedelta | None:
     if not isinstance(timeout, int | float | timedelta | None):
         raise RunError(f"timeout is {described(timeout)}, expected seconds or a timedelta")
-    return timeout if timeout is None or isinstance(timeout, timedelta) else timedelta(seconds=timeout)
+    if timeout is None or isinstance(timeout, timedelta):
+        return timeout
+    return timedelta(seconds=timeout)
 
 
 def connector(
@@ -259,6 +261,7 @@ def connector(
 
 @contextmanager
 def public_errors() -> Iterator[None]:
+    """Turn the errors of the command line's code into RunError, with advice for a Python caller."""
     try:
         yield
     except workflow.CreateUnconfirmed as error:

@@ -6,10 +6,9 @@ It contains no machine names, addresses or Secrets, so the `--snapshot` file can
 import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from pathlib import Path
 from typing import Annotated, Any
 
-from pydantic import Field, PlainSerializer, PlainValidator, ValidationError
+from pydantic import Field, PlainSerializer, PlainValidator
 
 from guards.core.rollout.rules.strategy import resolve
 from guards.parameters import DEFAULT_REMEDIATIONS, CanaryText, HooksText, Scope
@@ -22,35 +21,19 @@ from guards.simulator.state import SIDEROLABS
 from guards.simulator.timing import METAL
 from guards.simulator.world import START
 from workflows.site import Cluster, Site
-from workflows.site.forms import FORMS, OBJECT_NAME, Part, Provider, Version
+from workflows.site.forms import OBJECT_NAME, Part, Provider, Version
 from workflows.site.run_values import OF_THE_SITE, RunValues
-from workflows.yamls.input_files import OverLimit, parse, read_text
-from workflows.yamls.mistakes import mistakes
-from workflows.yamls.plain import dump
-from workflows.yamls.reading import NotYaml
 
 EXAMPLE_SIZE = 3
 """The number of machines assumed for a pool of unknown size."""
-MARK = "# A cluster for rehearsals"
-HEAD = f"""\
-{MARK}: capi-rollout rehearse --snapshot {{path}}
-# Pools, machine start and deletion times, and run parameters. Contains no secrets.
-"""
 
 
-class BadBlueprint(Exception):
-    """The snapshot file cannot be used.
-
-    The message names the file and each invalid key, with what was seen and expected.
-    """
-
-
-def _share(value: Any) -> int | str:
+def _share(value: object) -> int | str:
     """Validate a Kubernetes IntOrString value: a number of machines or a percentage."""
-    whole = isinstance(value, int) and not isinstance(value, bool) and value >= 0
-    if whole or (isinstance(value, str) and re.fullmatch(r"\d{1,4}%?", value)):
-        found: int | str = value
-        return found
+    if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
+        return value
+    if isinstance(value, str) and re.fullmatch(r"\d{1,4}%?", value):
+        return value
     raise ValueError(f"seen {value!r}, expected a number of machines or a percentage")
 
 
@@ -78,9 +61,7 @@ class Pool(Part):
     drain_timeout: Duration | None = None
     """Time after which Cluster API deletes a machine that has not drained. Unlimited if absent."""
     exempt: bool | None = None
-    """True if the pool is exempt from the gate: it rolls out without permits, and never makes a run's preflight check
-    fail.
-    """
+    """True if the pool is exempt from the gate: it rolls out without permits, and never fails a run's preflight."""
 
 
 class Blueprint(Part):
@@ -112,27 +93,41 @@ class Blueprint(Part):
     """
 
     def with_values(self, values: Mapping[str, str]) -> "Blueprint":
-        """Return a copy of this cluster description with the given run parameters, such as `enforce` or `exempt`,
-        applied.
-        """
-        order = [apart(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
-        update: dict[str, Any] = {"parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)}}
-        keys = values.get("exempt", "").split(",")
-        names = [apart(key.partition("/")[2], self.control_plane) for key in keys]
-        workers = [_exempted(pool, pool.name in names) for pool in self.workers]
-        update |= {
-            "workers": tuple(workers),
-            "control_plane": _exempted(self.control_plane, Scope.CONTROL_PLANE in keys),
+        """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
+        exempt_keys = values.get("exempt", "").split(",")
+        exempt_names = [distinct_name(key.partition("/")[2], self.control_plane) for key in exempt_keys]
+        update: dict[str, Any] = {
+            "parameters": {name: values[name] for name in OF_THE_SITE if values.get(name)},
+            "workers": tuple(_with_exemption(pool, pool.name in exempt_names) for pool in self.workers),
+            "control_plane": _with_exemption(self.control_plane, Scope.CONTROL_PLANE in exempt_keys),
         }
-        if (provider := values.get("controlPlaneProvider") or SIDEROLABS) != SIDEROLABS:
+        provider = values.get("controlPlaneProvider")
+        if provider and provider != SIDEROLABS:
             update["control_plane_provider"] = provider
+        blueprint = self.model_copy(update=update)
         if values.get("enforce") == "true":
-            workers.sort(key=lambda pool: ([*order, pool.name].index(pool.name), pool.name))
-            update |= {"enforce": True, "workers": tuple(workers), "canary": values.get("canary") or None}
-            checks = {check.key: timedelta(seconds=check.stable_seconds) for check in decode(values.get("checks", ""))}
-            update |= {"checks": tuple(checks) or None, "stable_for": checks or None}
-            update["hooks"] = values.get("hooks") or None
-            update["windows"] = values.get("windows") or None
+            return blueprint._in_enforce_mode(values)
+        return blueprint
+
+    def _in_enforce_mode(self, values: Mapping[str, str]) -> "Blueprint":
+        order = [distinct_name(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
+
+        def position(pool: Pool) -> tuple[int, str]:
+            index = order.index(pool.name) if pool.name in order else len(order)
+            return index, pool.name
+
+        checks = decode(values.get("checks", ""))
+        stable_for = {check.key: timedelta(seconds=check.stable_seconds) for check in checks}
+        # An empty value becomes None, which a snapshot file omits.
+        update = {
+            "enforce": True,
+            "workers": tuple(sorted(self.workers, key=position)),
+            "canary": values.get("canary") or None,
+            "checks": tuple(stable_for) or None,
+            "stable_for": stable_for or None,
+            "hooks": values.get("hooks") or None,
+            "windows": values.get("windows") or None,
+        }
         return self.model_copy(update=update)
 
     @property
@@ -159,26 +154,36 @@ class Blueprint(Part):
         start: datetime = START,
     ) -> Simulation:
         """Return a new simulation of this cluster in its initial state."""
-        paces = {pool.name: METAL.scaled(*map(_seconds, (pool.starting, pool.deleting))) for pool in self.pools}
-        found = Simulation(
-            seed=seed, api=api, remediator=remediator, cluster=self.cluster, namespace=self.namespace,
-            control_plane=self.control_plane.name, control_planes=self.control_plane.replicas,
-            workers={pool.name: pool.replicas for pool in self.workers}, paces=paces, version=self.version,
-            enforce=enforce, provider=provider, start=start,
-        )  # fmt: skip
+        paces = {pool.name: METAL.scaled(_seconds(pool.starting), _seconds(pool.deleting)) for pool in self.pools}
+        world = Simulation(
+            seed=seed,
+            api=api,
+            remediator=remediator,
+            cluster=self.cluster,
+            namespace=self.namespace,
+            control_plane=self.control_plane.name,
+            control_planes=self.control_plane.replicas,
+            workers={pool.name: pool.replicas for pool in self.workers},
+            paces=paces,
+            version=self.version,
+            enforce=enforce,
+            provider=provider,
+            start=start,
+        )
         for pool in self.pools:
-            record = found.pool(pool.name)
-            record.max_surge, record.max_unavailable = pool.max_surge, pool.max_unavailable
+            record = world.pool(pool.name)
+            record.max_surge = pool.max_surge
+            record.max_unavailable = pool.max_unavailable
             record.strategy = pool.strategy
             record.drain_timeout = _seconds(pool.drain_timeout) or record.drain_timeout
             if pool.exempt:
-                found.admission.exempt.add(pool.name)
+                world.admission.exempt.add(pool.name)
                 for _ in range(resolve(pool.max_surge, pool.replicas, 1, up=True) or 0):
-                    found.servers.add(pool.name)  # a pool that surges has spare hosts
-        return found
+                    world.servers.add(pool.name)  # a pool that surges has spare hosts
+        return world
 
 
-def _exempted(pool: Pool, exempt: bool) -> Pool:
+def _with_exemption(pool: Pool, exempt: bool) -> Pool:
     return pool.model_copy(update={"exempt": exempt or None})
 
 
@@ -187,29 +192,38 @@ def _seconds(duration: timedelta | None) -> float | None:
 
 
 def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
-    """Return the description of a cluster to simulate, built from the config file, and the pool sizes that had to be
-    assumed.
-    """
-    described, workers = cluster.control_plane, worker_sizes(cluster)
-    control_plane = (
-        Pool(name=described.name, replicas=described.replicas or EXAMPLE_SIZE)
-        if described
-        else Pool(name=f"{cluster.name}-cp")
-    )
-    pools = [Pool(name=apart(name, control_plane), replicas=size or EXAMPLE_SIZE) for name, size in workers.items()]
-    assumed = [f"{EXAMPLE_SIZE} control-plane machines"] if not (described and described.replicas) else []
-    if cluster.workers or len(workers) > 1:
-        assumed += [f"{EXAMPLE_SIZE} machines in {name}" for name, size in workers.items() if not size]
+    """Return the blueprint of a cluster in the config file, and the pool sizes that had to be assumed."""
+    configured = cluster.control_plane
+    if configured:
+        control_plane = Pool(name=configured.name, replicas=configured.replicas or EXAMPLE_SIZE)
+        version = patch_version(configured.version or "")
     else:
-        assumed.append(f"{EXAMPLE_SIZE} workers")
+        control_plane = Pool(name=f"{cluster.name}-cp")
+        version = INITIAL.version
+    workers = []
+    for name, size in worker_sizes(cluster).items():
+        workers.append(Pool(name=distinct_name(name, control_plane), replicas=size or EXAMPLE_SIZE))
     blueprint = Blueprint(
         cluster=cluster.name,
         namespace=cluster.namespace,
-        version=patch_version((described.version or "") if described else ""),
+        version=version,
         control_plane=control_plane,
-        workers=tuple(pools),
-    ).with_values(defaults_of(site, cluster.namespace, cluster.name))
-    return blueprint, tuple(assumed)
+        workers=tuple(workers),
+    )
+    values = defaults_of(site, cluster.namespace, cluster.name)
+    return blueprint.with_values(values), _assumed_sizes(cluster)
+
+
+def _assumed_sizes(cluster: Cluster) -> tuple[str, ...]:
+    assumed = []
+    if not (cluster.control_plane and cluster.control_plane.replicas):
+        assumed.append(f"{EXAMPLE_SIZE} control-plane machines")
+    sizes = worker_sizes(cluster)
+    if cluster.workers or len(sizes) > 1:
+        assumed += [f"{EXAMPLE_SIZE} machines in {name}" for name, size in sizes.items() if not size]
+    else:
+        assumed.append(f"{EXAMPLE_SIZE} workers")
+    return tuple(assumed)
 
 
 def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
@@ -225,11 +239,11 @@ def worker_sizes(cluster: Cluster) -> dict[str, int | None]:
 
 def defaults_of(site: Site, namespace: str, cluster: str) -> dict[str, str]:
     """Return this cluster's default run parameters from the config file."""
-    acting = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
-    return acting | site.parameters_of(namespace, cluster)
+    defaults = {"maxRemediations": DEFAULT_REMEDIATIONS} if site.remediation.enabled else {}
+    return defaults | site.parameters_of(namespace, cluster)
 
 
-def apart(name: str, control_plane: Pool) -> str:
+def distinct_name(name: str, control_plane: Pool) -> str:
     """Return a worker pool's name, with a suffix if it equals the control plane's.
 
     The simulator identifies pools by name alone.
@@ -243,38 +257,3 @@ def patch_version(version: str) -> str:
     Otherwise return the simulator's default Kubernetes version.
     """
     return version if re.fullmatch(r"v\d+\.\d+\.\d+", version) else INITIAL.version
-
-
-def save(blueprint: Blueprint, path: Path) -> None:
-    """Write the cluster description to a `--snapshot` file.
-
-    Raises BadBlueprint instead of overwriting a file that is not a snapshot. May also raise OSError.
-    """
-    if path.exists() and not _is_snapshot(path):
-        raise BadBlueprint(f"{path} already exists and is not a snapshot")
-    document = blueprint.model_dump(mode="json", by_alias=True, exclude_none=True)
-    path.write_text(HEAD.format(path=path) + dump(document), encoding="utf-8")
-
-
-def _is_snapshot(path: Path) -> bool:
-    with path.open(encoding="utf-8", errors="replace") as file:
-        return file.read(len(MARK)) == MARK
-
-
-def load(path: Path) -> Blueprint:
-    """Read a snapshot file. Raises BadBlueprint."""
-    try:
-        found = parse(read_text(path), str(path))
-    except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
-        raise BadBlueprint(f"{path}: cannot be read ({reason})") from error
-    except NotYaml as error:
-        raise BadBlueprint(f"{path}:{error.place.line}: not YAML: {error}") from error
-    except OverLimit as error:
-        raise BadBlueprint(f"{path}:{error.place.line}: {error}") from error
-    if len(found) != 1:
-        raise BadBlueprint(f"{path}: {len(found)} documents, expected one with the keys cluster and controlPlane")
-    try:
-        return Blueprint.model_validate(found[0].plain())
-    except ValidationError as error:
-        raise BadBlueprint("\n  ".join(mistakes(found[0], Blueprint, error, FORMS))) from error

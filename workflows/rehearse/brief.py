@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from textwrap import wrap
 from threading import Event
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from guards.core.history import Reported
 from workflows.rehearse.rehearsal import Rehearsal
@@ -19,14 +19,28 @@ PAUSE = 0.12
 """Seconds for which the animation shows each change. A rollout of six machines takes about five seconds."""
 LONGEST = 15.0
 """Maximum duration of the whole animation in seconds, however large the pools are."""
-BESIDES = 40
+FIXED_COLUMNS = 40
 """The number of terminal columns that a row of the `rehearse` table needs besides its two machine names."""
 ROUTINE = ("next", "budget", "quorum")
 """IDs of the rules that every rollout in enforce mode logs.
 
 The `rehearse` summary omits them, because its table already shows their effect.
 """
-HEADINGS = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR")
+
+
+class Row(NamedTuple):
+    """A row of the table: its cells from left to right, and its style on a terminal."""
+
+    mark: str
+    machine: str
+    successor: str = ""
+    down_at: str = ""
+    ready_at: str = ""
+    down_for: str = ""
+    style: str = "dim"
+
+
+HEADINGS = Row(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
 Styled = tuple[str, str]
 """A line, and its style on a terminal."""
@@ -56,7 +70,7 @@ def play(rehearsal: Rehearsal, console: "Console", longest: float = LONGEST) -> 
 
 
 def _title(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
-    yield from _wrapped(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
+    yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
     mode = " in enforce mode" if rehearsal.enforce else " in watch mode"
     yield f"A simulated cluster{mode}. Times are hours:minutes.", "dim"
     yield "", ""
@@ -67,43 +81,55 @@ def table(frame: Frame, width: int) -> Iterator[Styled]:
 
     If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
     """
-    longest = max(len(name) for slot in frame.slots for name in (slot.was, slot.now))
-    names, successors = (max(longest, len(heading) - 1) for heading in HEADINGS[:2])  # each cell is one wider
-    short = names + successors + BESIDES > width
-    if short:
-        successors = len(HEADINGS[1])
-    narrow = names + successors + BESIDES > width
-    for mark, cells, style in ((" ", HEADINGS, "bold"), *(_row(slot, frame.at, short) for slot in frame.slots)):
-        was, now, down_at, ready_at, lasted = cells
-        began = "" if narrow else f"{down_at:<7}  "
-        row = f"{mark} {was:<{names + 1}}  {now:<{successors + 1}}  {began}{ready_at:<13}  {lasted}"
-        yield row.rstrip(), style
+    longest_name = max(max(len(slot.original), len(slot.latest)) for slot in frame.slots)
+    # Each of these two cells is one column wider than its names.
+    machine_width = max(longest_name, len(HEADINGS.machine) - 1)
+    successor_width = max(longest_name, len(HEADINGS.successor) - 1)
+    shorten = machine_width + successor_width + FIXED_COLUMNS > width
+    if shorten:
+        successor_width = len(HEADINGS.successor)
+    has_room = machine_width + successor_width + FIXED_COLUMNS <= width
+
+    rows = [_row(slot, frame.at, shorten=shorten) for slot in frame.slots]
+    for row in (HEADINGS, *rows):
+        cells = [row.machine.ljust(machine_width + 1), row.successor.ljust(successor_width + 1)]
+        if has_room:
+            cells.append(row.down_at.ljust(7))
+        cells += [row.ready_at.ljust(13), row.down_for]
+        yield f"{row.mark} {'  '.join(cells)}".rstrip(), row.style
 
 
-def _row(slot: Slot, now: float, short: bool) -> tuple[str, tuple[str, ...], str]:
+def _row(slot: Slot, now: float, *, shorten: bool) -> Row:
     if slot.down_at is None:
-        return " ", (slot.was, "", "", "", ""), "dim"
-    ready = slot.state == READY
-    successor = "" if slot.now == slot.was else f"…-{slot.now.rpartition('-')[2]}" if short else slot.now
-    cells = (slot.was, successor, clock(slot.down_at), clock(slot.since) if ready else slot.state)
-    return "✔" if ready else "●", (*cells, lasting(slot.down(now))), "green" if ready else "yellow"
+        return Row(" ", slot.original)
+    if slot.latest == slot.original:
+        successor = ""
+    elif shorten:
+        successor = f"…-{slot.latest.rpartition('-')[2]}"
+    else:
+        successor = slot.latest
+    down_at = format_clock(slot.down_at)
+    down_for = format_seconds(slot.down(now))
+    if slot.state == READY:
+        return Row("✔", slot.original, successor, down_at, format_clock(slot.since), down_for, style="green")
+    return Row("●", slot.original, successor, down_at, slot.state, down_for, style="yellow")
 
 
 def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
     yield "", ""
     for remark in _remarks(rehearsal):
-        yield from _wrapped(remark, "yellow", width, indent=8)
+        yield from _wrap(remark, "yellow", width, indent=8)
     mark, style = ("✔", "bold green") if rehearsal.exit == 0 else ("✖", "bold red")
-    took = lasting(rehearsal.simulated_seconds)
-    sentence, brake = rehearsal.reason, rehearsal.commands
-    yield from _wrapped(f"{mark} exit code {rehearsal.exit} after {took}: {sentence}", style, width)
-    if brake:
+    took = format_seconds(rehearsal.simulated_seconds)
+    yield from _wrap(f"{mark} exit code {rehearsal.exit} after {took}: {rehearsal.reason}", style, width)
+    if rehearsal.commands:
         yield "  A real run would print these commands to pause the rollout:", ""
-        yield from ((f"    {command}", "cyan") for command in brake)
-    yield from _wrapped(f"  Most machines down at once: {_worst(rehearsal)}", "bold", width)
+        for command in rehearsal.commands:
+            yield f"    {command}", "cyan"
+    yield from _wrap(f"  Most machines down at once: {_peaks(rehearsal)}", "bold", width)
     if copies := rehearsal.copies:
         yield f"  Fewest copies of the data: {copies}", "bold" if copies.fewest else "bold red"
-    yield f"  Full log: {program.name()} rehearse {rehearsal.again} --log", "dim"
+    yield f"  Full log: {program.name()} rehearse {rehearsal.arguments_with_seed} --log", "dim"
 
 
 def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
@@ -115,30 +141,34 @@ def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
     for line in rehearsal.lines:
         if isinstance(line.event, Reported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)
-            yield f"  {clock(line.elapsed)}  {line.text.strip()}"
+            yield f"  {format_clock(line.elapsed)}  {line.text.strip()}"
 
 
-def _worst(rehearsal: Rehearsal) -> str:
+def _peaks(rehearsal: Rehearsal) -> str:
     scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
     handover = any(isinstance(line.event, Reported) and line.event.rule == "G3" for line in rehearsal.lines)
     parts = []
     for scope in scopes:
         down, seconds = worst(rehearsal.frames, scope)
-        why = " (brief overlap, allowed [G3])" if handover and scope == "control-plane" and rehearsal.exit == 0 else ""
-        parts.append(f"{scope} {down}" + (f" for {lasting(seconds)}{why}" if down > 1 else ""))
+        part = f"{scope} {down}"
+        if down > 1:
+            part += f" for {format_seconds(seconds)}"
+            if handover and scope == "control-plane" and rehearsal.exit == 0:
+                part += " (brief overlap, allowed [G3])"
+        parts.append(part)
     return f"{', '.join(parts)}, together {worst(rehearsal.frames)[0]}"
 
 
-def _wrapped(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled]:
+def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled]:
     for part in wrap(line, width, subsequent_indent=" " * indent, break_long_words=False, break_on_hyphens=False):
         yield part, style
 
 
-def clock(seconds: float) -> str:
+def format_clock(seconds: float) -> str:
     """Format seconds as H:MM."""
     return f"{int(seconds) // 3600}:{int(seconds) // 60 % 60:02}"
 
 
-def lasting(seconds: float) -> str:
+def format_seconds(seconds: float) -> str:
     """Format a duration in seconds if it is under 100 s, otherwise in minutes."""
     return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"

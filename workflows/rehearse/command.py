@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 from typer.core import TyperCommand
@@ -45,6 +45,14 @@ MANY_MACHINES = 100
 STUCK = "remediation faults (a machine is stuck; the run may reboot it, then delete it)"
 
 
+class _Choice(NamedTuple):
+    """A scenario or a fault in the list. The fields are the keys of `-o json`."""
+
+    name: str
+    summary: str
+    exit: int
+
+
 class WithFaults(TyperCommand):
     """A Typer command whose help text lists the faults that can be simulated.
 
@@ -57,19 +65,19 @@ class WithFaults(TyperCommand):
         heads = {False: "faults: --fault NAME or NAME@POOL (also @workers, @control-plane)", True: STUCK}
         for remediates, head in heads.items():
             with formatter.section(head):
-                found = (fault for fault in FAULTS.values() if fault.remediates is remediates)
-                formatter.write_dl([(fault.name, fault.label) for fault in found])
+                faults = (fault for fault in FAULTS.values() if fault.remediates is remediates)
+                formatter.write_dl([(fault.name, fault.label) for fault in faults])
         super().format_epilog(ctx, formatter)
 
 
-def _playable() -> list[str]:
+def _scenario_names() -> list[str]:
     from guards.simulator.catalogue import FAULTS
     from guards.simulator.scenarios import SCENARIOS
 
     return list(dict.fromkeys((*SCENARIOS, *FAULTS)))
 
 
-def _faults() -> list[str]:
+def _fault_names() -> list[str]:
     from guards.simulator.catalogue import FAULTS
 
     return list(FAULTS)
@@ -84,7 +92,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
         typer.Argument(
             metavar="SCENARIO",
             help="What to simulate on the example cluster: a scenario, a fault or its rule. Omit it to list them.",
-            autocompletion=_playable,
+            autocompletion=_scenario_names,
         ),
     ] = None,
     from_cluster: Annotated[
@@ -98,7 +106,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     ] = None,
     fault: Annotated[
         list[str] | None,
-        typer.Option(metavar="NAME[@POOL]", help="Inject a fault. Repeatable.", autocompletion=_faults),
+        typer.Option(metavar="NAME[@POOL]", help="Inject a fault. Repeatable.", autocompletion=_fault_names),
     ] = None,
     only: Annotated[str | None, typer.Option(metavar="POOL", help="Simulate a change to this pool only.")] = None,
     enforce: Annotated[
@@ -139,7 +147,7 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     with _usage_errors(users_cluster=users_cluster):
         if scenario is None:
             cluster = _blueprint(source, save)
-            plays = [commit_play(cluster, fault or [], only, settings, source.typed) for settings in runs]
+            plays = [commit_play(cluster, fault or [], only, settings, source.arguments) for settings in runs]
         else:
             plays = [example_play(scenario, settings) for settings in runs]
         if log and users_cluster:
@@ -160,7 +168,7 @@ def _modes(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict
 
 
 def _only_for_the_example(scenario: str) -> Problem:
-    instead = f"use --fault {scenario}" if scenario in _faults() else f"omit {scenario}"
+    instead = f"use --fault {scenario}" if scenario in _fault_names() else f"omit {scenario}"
     return Problem(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
 
 
@@ -185,9 +193,7 @@ def _show(play: "Play", output: Output, *, log: bool) -> int:
 
 
 def _compare(watch: "Play", enforce: "Play") -> int:
-    """Simulate the rollout in watch mode and in enforce mode, print them side by side, and return the exit code of the
-    enforce-mode run.
-    """
+    """Simulate both modes, print them side by side, and return the exit code of the enforced run."""
     from workflows.rehearse import compare
 
     watched, enforced = compare.compare(watch, enforce)
@@ -198,10 +204,11 @@ def _compare(watch: "Play", enforce: "Play") -> int:
 def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
     """Return the description of the cluster to simulate, and write it to the snapshot file `save` if that is given."""
     from guards.simulator.state import PROVIDERS
-    from workflows.rehearse import blueprint
+    from workflows.rehearse import snapshots
 
     cluster = source.blueprint()
-    if (provider := cluster.control_plane_provider) not in (None, *PROVIDERS):
+    provider = cluster.control_plane_provider
+    if provider not in (None, *PROVIDERS):
         raise Problem(
             Exit.REFUSED,
             f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be "
@@ -215,8 +222,8 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
         )
     if save is not None:
         try:
-            blueprint.save(cluster, save)
-        except blueprint.BadBlueprint as error:
+            snapshots.save(cluster, save)
+        except snapshots.BadSnapshot as error:
             raise Problem(Exit.REFUSED, f"{error}. Next: pass another file to --save") from error
         except OSError as error:
             raise Problem(Exit.REFUSED, f"{save}: cannot be written ({error.strerror})") from error
@@ -229,12 +236,15 @@ def _list(output: Output) -> None:
     from guards.simulator.catalogue import FAULTS
     from guards.simulator.scenarios import SCENARIOS
 
-    rolls = {each.name: (int(each.expected), each.summary) for each in SCENARIOS.values()}
-    stuck = {each.name: (int(each.expected), each.label) for each in FAULTS.values() if each.name not in rolls}
-    table = f"scenarios, with their exit codes in watch mode:\n{_rows(rolls)}\n\n{STUCK}:\n{_rows(stuck)}"
-    documents = [{"name": name, "summary": what, "exit": code} for name, (code, what) in (rolls | stuck).items()]
-    emit(documents, output, table=table, name="\n".join(rolls | stuck))
+    scenarios = [_Choice(name, scenario.summary, int(scenario.expected)) for name, scenario in SCENARIOS.items()]
+    faults = [
+        _Choice(name, fault.label, int(fault.expected)) for name, fault in FAULTS.items() if name not in SCENARIOS
+    ]
+    table = f"scenarios, with their exit codes in watch mode:\n{_rows(scenarios)}\n\n{STUCK}:\n{_rows(faults)}"
+    choices = scenarios + faults
+    names = "\n".join(choice.name for choice in choices)
+    emit([choice._asdict() for choice in choices], output, table=table, name=names)
 
 
-def _rows(found: dict[str, tuple[int, str]]) -> str:
-    return "\n".join(f"{name:<20} {code:>2}  {what}" for name, (code, what) in found.items())
+def _rows(choices: list[_Choice]) -> str:
+    return "\n".join(f"{choice.name:<20} {choice.exit:>2}  {choice.summary}" for choice in choices)

@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from textwrap import wrap
 
 from guards.parameters import Scope
-from workflows.rehearse.brief import WIDTH, lasting
+from workflows.rehearse.brief import WIDTH, format_seconds
 from workflows.rehearse.play import Play, perform
 from workflows.rehearse.rehearsal import Rehearsal
-from workflows.rehearse.slots import READY, Film, Frame, worst
+from workflows.rehearse.slots import READY, Frame, FrameRecorder, worst
 from workflows.terminal import program
 
-UP, DOWN = "·", "█"
+UP = "·"
+DOWN = "█"
 GAP = "   "
 LABEL_WIDTH = 26
 COLUMNS = (WIDTH - LABEL_WIDTH) // 2 - len(GAP)
@@ -31,16 +32,16 @@ class Side:
 
 
 def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
-    """Simulate the rollout in watch mode and in enforce mode, and record both simulated clusters until the longer run
-    ends.
-    """
+    """Simulate both modes, and record both clusters until the longer run ends."""
     plays = watch, enforce
-    films = [Film(play.simulation) for play in plays]
+    recorders = [FrameRecorder(play.simulation) for play in plays]
     runs = [perform(play) for play in plays]
-    end = 60 * COLUMNS * max(math.ceil(max(run.simulated_seconds for run in runs) / 60 / COLUMNS), 1)
+    longest_minutes = max(run.simulated_seconds for run in runs) / 60
+    minutes_per_column = max(math.ceil(longest_minutes / COLUMNS), 1)
+    end = 60 * minutes_per_column * COLUMNS
     for play, run in zip(plays, runs, strict=True):
         play.simulation.advance(end - run.simulated_seconds)
-    return Side(runs[0], films[0].frames()), Side(runs[1], films[1].frames())
+    return Side(runs[0], recorders[0].frames()), Side(runs[1], recorders[1].frames())
 
 
 def text(watch: Side, enforce: Side) -> str:
@@ -52,14 +53,16 @@ def text(watch: Side, enforce: Side) -> str:
 
 
 def _lines(watch: Side, enforce: Side) -> Iterator[str]:
-    sides, step = (watch, enforce), watch.frames[-1].at / COLUMNS
+    sides = (watch, enforce)
+    column_seconds = watch.frames[-1].at / COLUMNS
     yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", WIDTH)
-    yield f"Simulated cluster. Time runs left to right, {lasting(step)} per column: {DOWN} machine down, {UP} Ready."
+    scale = format_seconds(column_seconds)
+    yield f"Simulated cluster. Time runs left to right, {scale} per column: {DOWN} machine down, {UP} Ready."
     yield ""
     yield _row("", ("WATCH MODE", "ENFORCE MODE"))
     yield _row("", ("Cluster API sets the pace", "each removal needs a permit"))
     for index, slot in enumerate(watch.frames[0].slots):
-        yield _row(slot.was, [_bar(side.frames, index, step) for side in sides])
+        yield _row(slot.original, [_bar(side.frames, index, column_seconds) for side in sides])
     yield ""
     yield "Most machines down at once"
     for label, scope in PEAKS.items():
@@ -70,9 +73,10 @@ def _lines(watch: Side, enforce: Side) -> Iterator[str]:
     yield _row("Workflow", [_result(side.run) for side in sides])
     for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
         if side.run.exit:
-            yield from ("", *wrap(f"{mode} mode failed: {side.run.reason}", WIDTH, subsequent_indent="  "))
+            yield ""
+            yield from wrap(f"{mode} mode failed: {side.run.reason}", WIDTH, subsequent_indent="  ")
     yield ""
-    yield f"Full log: {program.name()} rehearse {enforce.run.again} --log"
+    yield f"Full log: {program.name()} rehearse {enforce.run.arguments_with_seed} --log"
 
 
 def _row(label: str, cells: Sequence[str]) -> str:
@@ -81,16 +85,20 @@ def _row(label: str, cells: Sequence[str]) -> str:
     return GAP.join((label.ljust(LABEL_WIDTH), *(cell.ljust(COLUMNS) for cell in cells)))
 
 
-def _bar(frames: Sequence[Frame], index: int, step: float) -> str:
+def _bar(frames: Sequence[Frame], index: int, column_seconds: float) -> str:
     """Return the text bar that shows when one machine was up or down.
 
     Each column shows the state at the midpoint of its time span. Two machines therefore appear down in the same column
     only if they really were down at the same time.
     """
-    samples = (next(f for f in reversed(frames) if f.at <= (column + 0.5) * step) for column in range(COLUMNS))
-    return "".join(UP if frame.slots[index].state == READY else DOWN for frame in samples)
+    bar = ""
+    for column in range(COLUMNS):
+        midpoint = (column + 0.5) * column_seconds
+        frame = next(frame for frame in reversed(frames) if frame.at <= midpoint)
+        bar += UP if frame.slots[index].state == READY else DOWN
+    return bar
 
 
 def _result(run: Rehearsal) -> str:
-    took = lasting(run.simulated_seconds)
+    took = format_seconds(run.simulated_seconds)
     return f"✖ failed after {took} (exit {run.exit})" if run.exit else f"✔ succeeded after {took}"

@@ -5,12 +5,13 @@ It changes nothing and reads no Secret.
 
 from datetime import timedelta
 
-from guards.core.model import Pool as Seen
+from guards.kube.capi.drains import drain_timeout
+
+from guards.core.model import Pool as LivePool
 from guards.core.model import Snapshot
 from guards.core.rollout.tracking.timings import pace
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import applied_values, config_maps_in
-from guards.kube.capi.drains import drain_timeout
 from guards.kube.capi.listings import served_at
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound, NotServed
@@ -19,13 +20,10 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from workflows.live.progress import Source, Usual
-from workflows.rehearse.blueprint import Blueprint, Pool, apart, patch_version
+from workflows.rehearse.blueprint import Blueprint, Pool, distinct_name, patch_version
 
-TELLING = timedelta(minutes=3)
-"""`rehearse` ignores a measured deletion time of control-plane machines that is shorter than this.
-
-Such a time is probably too low, because the provider starts deleting the next machine before the new one is Ready.
-"""
+SHORTEST_DELETION = timedelta(minutes=3)
+"""The shortest measured deletion of a control-plane machine that is plausible."""
 
 
 class NothingToRehearse(Exception):
@@ -41,51 +39,57 @@ def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_p
     everything = asked.model_copy(update={"scope": Scope.ALL, "enforce": False})
     snapshot = Observer(cluster, clock, everything).poll()
     labels = f"{CLUSTER_LABEL}={asked.cluster_name}"
-    drains = dict(cluster.list(MACHINE_DEPLOYMENT, asked.cluster_namespace, labels, _drain))
+    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, asked.cluster_namespace, labels, _name_and_drain_timeout))
     control_planes = [_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
     if not control_planes:
         raise NothingToRehearse(
             f"Cluster {asked.cluster_name}: {snapshot.unsupported_control_plane or 'no control plane'}"
         )
     (control_plane,) = control_planes
-    workers = (
-        _pool(snapshot, pool, drains.get(pool.name)) for pool in snapshot.pools_of(Scope.WORKERS) if pool.replicas
-    )
+    workers = []
+    for live_pool in snapshot.pools_of(Scope.WORKERS):
+        if live_pool.replicas:
+            pool = _pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
+            workers.append(pool.model_copy(update={"name": distinct_name(pool.name, control_plane)}))
+    (live_control_plane,) = snapshot.pools_of(Scope.CONTROL_PLANE)
     return Blueprint(
         cluster=asked.cluster_name,
         namespace=asked.cluster_namespace,
-        version=patch_version(snapshot.pools_of(Scope.CONTROL_PLANE)[0].version),
+        version=patch_version(live_control_plane.version),
         control_plane=control_plane,
-        workers=tuple(pool.model_copy(update={"name": apart(pool.name, control_plane)}) for pool in workers),
-    ).with_values(run_parameters | {"controlPlaneProvider": snapshot.pools_of(Scope.CONTROL_PLANE)[0].provider})
+        workers=tuple(workers),
+    ).with_values(run_parameters | {"controlPlaneProvider": live_control_plane.provider})
 
 
-def _drain(deployment: Object) -> tuple[str, timedelta | None]:
+def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
     return text(deployment, "metadata", "name"), drain_timeout(deployment, served_at(deployment, MACHINE_DEPLOYMENT))
 
 
-def _pool(snapshot: Snapshot, seen: Seen, drain: timedelta | None = None) -> Pool:
-    usual = Usual(pace(snapshot.machines_in(seen)), Source.LAST_ROLL)
-    surge, unavailable = seen.strategy.max_surge, seen.strategy.max_unavailable
+def _pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = None) -> Pool:
+    usual = Usual(pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
+    surge = live_pool.strategy.max_surge
+    unavailable = live_pool.strategy.max_unavailable
     return Pool(
-        name=seen.name,
-        replicas=seen.replicas,
+        name=live_pool.name,
+        replicas=live_pool.replicas,
         max_surge=1 if surge is None else surge,  # the default if unset
         max_unavailable=0 if unavailable is None else unavailable,
-        strategy=seen.strategy.type,
+        strategy=live_pool.strategy.type,
         starting=usual.pace.starting,
-        deleting=_deleting(seen, usual.deleting),
+        deleting=_deletion_time(live_pool, usual.deleting),
         drain_timeout=drain,
     )
 
 
-def _deleting(seen: Seen, usual: timedelta | None) -> timedelta | None:
+def _deletion_time(live_pool: LivePool, usual: timedelta | None) -> timedelta | None:
     """Return the estimated time to delete one of the pool's machines, or None if it is unknown or implausibly short.
 
     The measured time can be too short for a control plane, because its provider starts deleting the next machine before
     the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
-    return None if usual is None or (seen.scope is Scope.CONTROL_PLANE and usual < TELLING) else usual
+    if usual is not None and live_pool.scope is Scope.CONTROL_PLANE and usual < SHORTEST_DELETION:
+        return None
+    return usual
 
 
 def parameters_of_runs(cluster: ManagementCluster, namespace: str, asked: Parameters) -> dict[str, str] | None:

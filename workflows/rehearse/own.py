@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
 from guards.shared.check_specs import encode
@@ -15,18 +16,15 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import KUBEADM, SIDEROLABS
 from guards.simulator.world import START
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
-from workflows.rehearse.play import Play, acts, flags, run_parameters, scenario_play
+from workflows.rehearse.play import Play, flags, may_remediate, run_parameters, scenario_play
 from workflows.rehearse.surroundings import simulated_check
 
-EXAMPLE = Blueprint(
-    cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),)
-)  # fmt: skip
+EXAMPLE = Blueprint(cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),))
 BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
 """For each rule ID, a simulated fault that triggers the rule. If several do, the first in FAULTS is used."""
 
 
-@dataclass(frozen=True, slots=True)
-class Struck:
+class Injection(NamedTuple):
     """A fault and the pool into which it is injected."""
 
     fault: Fault
@@ -42,15 +40,15 @@ class Settings:
     api: str
 
 
-def _fault_of(name: str, what: str = "fault", others: Iterable[str] = ()) -> Fault:
+def _fault_of(name: str, noun: str = "fault", others: Iterable[str] = ()) -> Fault:
     """Return the simulated fault with this name or rule ID.
 
     If there is none, raise ValueError with a "did you mean" hint drawn from the fault names, rule IDs and `others`.
     """
     fault = FAULTS.get(name) or BY_RULE.get(name)
     if fault is None:
-        near = did_you_mean(name, (*others, *FAULTS, *BY_RULE))
-        raise ValueError(f"unknown {what} {name!r}{near}")
+        hint = did_you_mean(name, (*others, *FAULTS, *BY_RULE))
+        raise ValueError(f"unknown {noun} {name!r}{hint}")
     return fault
 
 
@@ -62,9 +60,9 @@ def example_play(name: str, settings: Settings) -> Play:
     control_plane = EXAMPLE.control_plane.model_copy(update={"replicas": fault.replicas or EXAMPLE_SIZE})
     cluster = EXAMPLE.model_copy(update={"control_plane": control_plane})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE.workers[0]
-    typed = " ".join((name, *flags(settings.given)))
-    staged = _staged(cluster, [Struck(fault, pool)], [pool], settings)
-    return Play(fault.name, fault.description, typed, settings.seed, *staged)
+    arguments = " ".join((name, *flags(settings.given)))
+    world, parameters = _set_up(cluster, [Injection(fault, pool)], [pool], settings)
+    return Play(fault.name, fault.description, arguments, settings.seed, world, parameters)
 
 
 def commit_play(
@@ -75,18 +73,34 @@ def commit_play(
     All pools that the run covers are upgraded, or just the pool named by `only`. `source` holds the command-line flags
     with which the user selected the cluster.
     """
-    given = settings.given
-    pools = _rolling(blueprint, given.get("scope", ""), only)
-    struck = [_struck(fault, blueprint, pools) for fault in faults]
-    in_order = sorted(pools, key=lambda pool: pool is not blueprint.control_plane)
-    sizes = ", ".join(f"{pool.name} ({pool.replicas}{', exempt' if pool.exempt else ''})" for pool in in_order)
-    wrong = "".join(f"; {each.fault.description} ({each.pool.name})" for each in struck)
-    summary = f"a commit replaces {sizes}{wrong}{_other_parameters(blueprint, struck, given)}"
-    if given.get("enforce") != "false":
+    pools = _changed_pools(blueprint, settings.given.get("scope", ""), only)
+    injections = [_parse_fault(fault, blueprint, pools) for fault in faults]
+    summary = _summary(blueprint, pools, injections, settings.given)
+
+    arguments = list(source)
+    if only:
+        arguments.append(f"--only {only}")
+    arguments += [f"--fault {fault}" for fault in faults]
+    arguments += flags(settings.given)
+
+    world, parameters = _set_up(blueprint, injections, pools, settings)
+    return Play(blueprint.cluster, summary, " ".join(arguments), settings.seed, world, parameters)
+
+
+def _summary(
+    blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[Injection], overrides: Mapping[str, str]
+) -> str:
+    sizes = []
+    for pool in sorted(pools, key=lambda pool: pool is not blueprint.control_plane):
+        exemption = ", exempt" if pool.exempt else ""
+        sizes.append(f"{pool.name} ({pool.replicas}{exemption})")
+    summary = f"a commit replaces {', '.join(sizes)}"
+    for fault, pool in injections:
+        summary += f"; {fault.description} ({pool.name})"
+    summary += _parameter_note(blueprint, injections, overrides)
+    if overrides.get("enforce") != "false":
         summary += _assumptions(blueprint)
-    chosen = [f"--only {only}"] if only else []
-    typed = " ".join((*source, *chosen, *(f"--fault {fault}" for fault in faults), *flags(given)))
-    return Play(blueprint.cluster, summary, typed, settings.seed, *_staged(blueprint, struck, pools, settings))
+    return summary
 
 
 def _assumptions(blueprint: Blueprint) -> str:
@@ -104,25 +118,29 @@ def _assumptions(blueprint: Blueprint) -> str:
     return text
 
 
-def _struck(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Struck:
+def _parse_fault(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Injection:
+    """Parse `--fault NAME[@POOL]`, and choose the first pool that fits. Raises ValueError."""
     name, _, where = text.partition("@")
-    fault, places = _fault_of(name), _places(blueprint)
+    fault = _fault_of(name)
+    places = _places(blueprint)
     if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
         raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
     if where and where not in places:
-        near = did_you_mean(where, places) or f", known: {', '.join(places)}"
-        raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {where!r}{near}")
-    possible = [pool for pool in places.get(fault.scope, blueprint.pools) if pool in places.get(where, blueprint.pools)]
+        hint = did_you_mean(where, places) or f", known: {', '.join(places)}"
+        raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {where!r}{hint}")
+    in_scope = places.get(fault.scope, blueprint.pools)
+    requested = places.get(where, blueprint.pools)
+    possible = [pool for pool in in_scope if pool in requested]
     if not possible:
         raise ValueError(f"--fault {text}: applies to {fault.scope} only; use {name}@{fault.scope}")
-    found = next((pool for pool in possible if pool in rolling), None)
-    if found is None:
+    target = next((pool for pool in possible if pool in rolling), None)
+    if target is None:
         raise ValueError(f"--fault {text}: no machine of {possible[0].name} is replaced in this rehearsal")
-    if fault.replicas not in (0, found.replicas):
+    if fault.replicas not in (0, target.replicas):
         raise ValueError(
-            f"--fault {text}: needs a pool of {fault.replicas} machines, {found.name} has {found.replicas}"
+            f"--fault {text}: needs a pool of {fault.replicas} machines, {target.name} has {target.replicas}"
         )
-    return Struck(fault, found)
+    return Injection(fault, target)
 
 
 def _places(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
@@ -131,7 +149,7 @@ def _places(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
     return scopes | {pool.name: (pool,) for pool in blueprint.pools}
 
 
-def _rolling(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
+def _changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
     """Return the pools that the simulated commit changes: the one named by `only`, or else all pools in `scope`.
 
     Raises ValueError if no pool has that name.
@@ -139,26 +157,24 @@ def _rolling(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, 
     known = {pool.name: pool for pool in blueprint.pools}
     if only is not None:
         if only not in known:
-            near = did_you_mean(only, known) or f", known: {', '.join(known)}"
-            raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{near}")
+            hint = did_you_mean(only, known) or f", known: {', '.join(known)}"
+            raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{hint}")
         return (known[only],)
     return _places(blueprint).get(scope, blueprint.pools)
 
 
-def _staged(
-    blueprint: Blueprint, struck: Sequence[Struck], pools: Sequence[Pool], settings: Settings
+def _set_up(
+    blueprint: Blueprint, injections: Sequence[Injection], pools: Sequence[Pool], settings: Settings
 ) -> tuple[Simulation, Parameters]:
-    """Build the simulation and run parameters, upgrade `pools` to the next Kubernetes patch release, and inject the
-    faults.
-    """
-    parameters = run_parameters(_parameters(blueprint, struck, settings.given))
-    world = committed(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
-    for each in struck:
-        each.fault.inject(Stage(world, world.pool(each.pool.name), parameters.stuck_after.total_seconds()))
+    """Return a simulation with an upgrade of `pools` and the faults, and the parameters of its run."""
+    parameters = run_parameters(_parameters(blueprint, injections, settings.given))
+    world = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
+    for fault, pool in injections:
+        fault.inject(Stage(world, world.pool(pool.name), parameters.stuck_after.total_seconds()))
     return world, parameters
 
 
-def committed(  # noqa: PLR0913 - the simulator's options
+def start_upgrade(  # noqa: PLR0913 - the simulator's options
     blueprint: Blueprint,
     pools: Sequence[Pool],
     parameters: Parameters,
@@ -171,7 +187,7 @@ def committed(  # noqa: PLR0913 - the simulator's options
     world = blueprint.simulation(
         seed,
         api,
-        remediator=acts(parameters),
+        remediator=may_remediate(parameters),
         enforce=parameters.enforce,
         provider=parameters.control_plane_provider,
         start=start,
@@ -181,46 +197,44 @@ def committed(  # noqa: PLR0913 - the simulator's options
     return world
 
 
-def _parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> dict[str, str]:
+def _parameters(blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters of the simulated run.
 
     They start as the cluster's own parameters. Parameters that the injected faults need override those, and the user's
-    parameters (`given`) override both.
+    `overrides` come last.
     """
-    found = {"clusterName": blueprint.cluster, "clusterNamespace": blueprint.namespace, **blueprint.parameters}
-    found |= {
+    values = {"clusterName": blueprint.cluster, "clusterNamespace": blueprint.namespace, **blueprint.parameters}
+    values |= {
         "enforce": str(bool(blueprint.enforce)).lower(),
-        "workerOrder": ",".join(p.name for p in blueprint.workers),
+        "workerOrder": ",".join(pool.name for pool in blueprint.workers),
     }
     if blueprint.control_plane_provider:
-        found["controlPlaneProvider"] = blueprint.control_plane_provider
+        values["controlPlaneProvider"] = blueprint.control_plane_provider
     if blueprint.canary:
-        found["canary"] = blueprint.canary
+        values["canary"] = blueprint.canary
     if blueprint.exempt:
-        found["exempt"] = blueprint.exempt
+        values["exempt"] = blueprint.exempt
     stable_for = blueprint.stable_for or {}
-    found["checks"] = encode(simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ())
-    found["hooks"] = blueprint.hooks or ""
-    found.pop("requiredConditions", None)  # the controllers that set them are not simulated
-    for fault, pool in ((each.fault, each.pool) for each in struck):
-        if fault.remediates and found.get("maxRemediations", "0") == "0":
-            found["maxRemediations"] = DEFAULT_REMEDIATIONS
-        found |= {
-            key: value.format(newcomer=newcomer(pool.name, pool.replicas)) for key, value in fault.parameters.items()
-        }
-    return found | dict(given)
+    values["checks"] = encode(simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ())
+    values["hooks"] = blueprint.hooks or ""
+    values.pop("requiredConditions", None)  # the controllers that set them are not simulated
+    for fault, pool in injections:
+        if fault.remediates and values.get("maxRemediations", "0") == "0":
+            values["maxRemediations"] = DEFAULT_REMEDIATIONS
+        for key, value in fault.parameters.items():
+            values[key] = value.format(newcomer=newcomer(pool.name, pool.replicas))
+    return values | dict(overrides)
 
 
-def _other_parameters(blueprint: Blueprint, struck: Sequence[Struck], given: Mapping[str, str]) -> str:
-    """Return a note listing the run parameters that the injected faults override for the simulation, or "" if they
-    override none.
-    """
-    own, played = _parameters(blueprint, (), given), _parameters(blueprint, struck, given)
-    other = {name: value for name, value in played.items() if own.get(name) != value}
-    instead = flags({name: value for name, value in other.items() if name != "controlPlaneProvider"})
-    if (provider := played.get("controlPlaneProvider")) != blueprint.control_plane_provider:
-        instead.append(f"controlPlaneProvider {provider or SIDEROLABS}")
-    return f"; simulated with {' '.join(instead)}" if instead else ""
+def _parameter_note(blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]) -> str:
+    """Return a note on the run parameters that the faults change, or "" if they change none."""
+    without_faults = _parameters(blueprint, (), overrides)
+    with_faults = _parameters(blueprint, injections, overrides)
+    provider = with_faults.pop("controlPlaneProvider", None)  # `rehearse` has no flag for it
+    changes = flags({name: value for name, value in with_faults.items() if without_faults.get(name) != value})
+    if provider != blueprint.control_plane_provider:
+        changes.append(f"controlPlaneProvider {provider or SIDEROLABS}")
+    return f"; simulated with {' '.join(changes)}" if changes else ""
 
 
 def _next_patch(version: str) -> str:

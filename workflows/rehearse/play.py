@@ -3,17 +3,18 @@
 It needs no cluster. The same scenario and seed give the same timeline, byte for byte.
 """
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
-from guards.parameters import SCOPES, Parameters
+from guards.parameters import KNOBS, SCOPES, Parameters
 from guards.shared.check_specs import encode
 from guards.shared.text import did_you_mean
 from guards.simulator.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.rehearsal import Copies, Rehearsal, Worst
-from workflows.rehearse.slots import Film
+from workflows.rehearse.slots import FrameRecorder
 from workflows.rehearse.surroundings import Surroundings, simulated_check
 from workflows.rehearse.workflow import Workflow
 
@@ -32,7 +33,7 @@ class Play:
 
     name: str
     summary: str
-    typed: str
+    arguments: str
     """The `rehearse` arguments that reproduce this run, without the seed."""
     seed: int
     simulation: Simulation
@@ -47,32 +48,32 @@ def rehearse(name: str, seed: int = 0, api: str = "v1beta2", overrides: Mapping[
 def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) -> Play:
     """Set up a named scenario. Raises ValueError."""
     if name not in SCENARIOS:
-        near = did_you_mean(name, SCENARIOS) or f", known: {', '.join(SCENARIOS)}"
-        raise ValueError(f"unknown scenario {name!r}{near}")
+        hint = did_you_mean(name, SCENARIOS) or f", known: {', '.join(SCENARIOS)}"
+        raise ValueError(f"unknown scenario {name!r}{hint}")
     scenario = SCENARIOS[name]
     parameters = run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
-    simulation = scenario.simulation(seed, api, remediator=acts(parameters), enforce=parameters.enforce)
+    simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
     if simulation.volume and parameters.enforce:
         parameters = parameters.model_copy(update={"checks": encode([STORAGE_CHECK])})
-    typed = " ".join((name, *flags(overrides)))
-    return Play(name, scenario.summary, typed, seed, simulation, parameters)
+    arguments = " ".join((name, *flags(overrides)))
+    return Play(name, scenario.summary, arguments, seed, simulation, parameters)
 
 
-def run_parameters(given: Mapping[str, str]) -> Parameters:
+def run_parameters(values: Mapping[str, str]) -> Parameters:
     """Validate and return the run parameters for a simulated run.
 
     If the run remediates or grants permits, a made-up Workflow name and UID are added, which it needs to hold the
     Lease. Watch mode has neither hooks nor checks.
     """
-    if given.get("enforce") != "true":
-        given = {name: value for name, value in given.items() if name not in ("hooks", "checks", "storage")}
-    parameters = Parameters.model_validate(given)
-    if acts(parameters) or parameters.enforce:
-        return Parameters.model_validate({"nodeName": NODE, **RUN, **given})
+    if values.get("enforce") != "true":
+        values = {name: value for name, value in values.items() if name not in ("hooks", "checks", "storage")}
+    parameters = Parameters.model_validate(values)
+    if may_remediate(parameters) or parameters.enforce:
+        return Parameters.model_validate({"nodeName": NODE, **RUN, **values})
     return parameters
 
 
-def acts(parameters: Parameters) -> bool:
+def may_remediate(parameters: Parameters) -> bool:
     """Return whether the run may reboot and delete machines."""
     return parameters.max_remediations > 0
 
@@ -81,14 +82,15 @@ def perform(play: Play) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
     simulation = play.simulation
     began = simulation.engine.seconds
-    tally, film = _tally(simulation), Film(simulation)
+    peaks = _track_peaks(simulation)
+    recorder = FrameRecorder(simulation)
     workflow = Workflow(Surroundings(simulation), play.parameters)
     result = workflow.run()
     volume = simulation.volume
     return Rehearsal(
         scenario=play.name,
         summary=play.summary,
-        typed=play.typed,
+        arguments=play.arguments,
         seed=play.seed,
         api=simulation.api,
         enforce=play.parameters.enforce,
@@ -99,38 +101,38 @@ def perform(play: Play) -> Rehearsal:
         commands=result.commands,
         simulated_seconds=int(simulation.engine.seconds - began),
         requests=simulation.requests,
-        worst={scope: Worst(deleting=d, not_ready=n, down=w) for scope, (d, n, w) in tally.items()},
+        worst={scope: Worst(**peak) for scope, peak in peaks.items()},
         lines=workflow.lines,
         copies=Copies(fewest=volume.fewest, wanted=volume.wanted) if volume else None,
-        frames=film.frames(),
+        frames=recorder.frames(),
     )
 
 
-def flags(given: Mapping[str, str]) -> list[str]:
+def flags(values: Mapping[str, str]) -> list[str]:
     """Return the run parameters as command-line flags."""
-    from guards.parameters import KNOBS
-
-    typed = []
+    arguments = []
     for knob in KNOBS:
-        if knob.name in given:
-            value = given[knob.name]
-            switch = {"true": knob.flag, "false": f"--no-{knob.flag[2:]}"}
-            typed.append(switch[value] if knob.default in switch else f"{knob.flag} {value}")
-    return typed
+        if knob.name not in values:
+            continue
+        value = values[knob.name]
+        switches = {"true": knob.flag, "false": f"--no-{knob.flag.removeprefix('--')}"}
+        if knob.default in switches:
+            arguments.append(switches[value])
+        else:
+            arguments.append(f"{knob.flag} {value}")
+    return arguments
 
 
-def _tally(simulation: Simulation) -> dict[str, tuple[int, int, int]]:
-    """Return a dict, updated after every event, with each scope's peak (deleting, notReady, down) counts."""
-    worst = {str(scope): (0, 0, 0) for scope in SCOPES}
+def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
+    """Return the fields of `Worst` for each scope. They are updated after every event."""
+    peaks: dict[str, Counter[str]] = {str(scope): Counter() for scope in SCOPES}
 
     def measure() -> None:
-        for scope, (deleting, not_ready, down) in worst.items():
-            machines = [m for m in simulation.machines() if m.pool.scope == scope]
-            worst[scope] = (
-                max(deleting, sum(m.deleted is not None for m in machines)),
-                max(not_ready, sum(not m.ready() for m in machines)),
-                max(down, simulation.down_now(scope)),
-            )
+        for scope, peak in peaks.items():
+            machines = [machine for machine in simulation.machines() if machine.pool.scope == scope]
+            peak["deleting"] = max(peak["deleting"], sum(machine.deleted is not None for machine in machines))
+            peak["not_ready"] = max(peak["not_ready"], sum(not machine.ready() for machine in machines))
+            peak["down"] = max(peak["down"], simulation.down_now(scope))
 
     simulation.each_event.append(measure)
-    return worst
+    return peaks

@@ -68,12 +68,12 @@ class Rehearsal(_Model):
     worst: dict[str, Worst]
     copies: Copies | None = None
     lines: list[Line]
-    typed: str = Field(exclude=True)
+    arguments: str = Field(exclude=True)
     """The `rehearse` arguments that reproduce this run, without the seed."""
     frames: tuple[Frame, ...] = Field(exclude=True)
     """The state of all servers at each change, for the table and chart views."""
 
     @property
-    def again(self) -> str:
+    def arguments_with_seed(self) -> str:
         """The `rehearse` arguments that reproduce this run, including the seed."""
-        return self.typed + (f" --seed {self.seed}" if self.seed else "")
+        return self.arguments + (f" --seed {self.seed}" if self.seed else "")

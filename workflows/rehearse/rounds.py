@@ -101,7 +101,11 @@ class Rounds(ABC):
             self.cluster.advance(2)
 
     def _drive(self, process: Process[None]) -> None:
-        if not self.stopped and (seconds := next(process, None)) is not None:
+        """Run the process until it sleeps, and schedule its continuation."""
+        if self.stopped:
+            return
+        seconds = next(process, None)
+        if seconds is not None:
             self.cluster.engine.after(seconds, partial(self._drive, process))
 
     def _sequence(self, rounds: Object, step: Object, inputs: dict[str, str]) -> Process[None]:
@@ -127,8 +131,8 @@ class Rounds(ABC):
             for phase in phases:
                 call = outputs.get(phase.template)
                 if call and not (yield from self._hooks(node, phase, call)):
-                    outputs = {}
-            if outputs and ROUND not in outputs:
+                    outputs = {}  # a failed hook skips the rest of the round
+            if outputs and ROUND not in outputs:  # a pod that names the following round has ended this one
                 pod = self._pod(node, step, STAGE, 0, round=fields[NUMBER], stage=stage.value, **inputs)
                 outputs = (yield from pod) or {}
         self._end(node, bool(outputs))
@@ -140,12 +144,13 @@ class Rounds(ABC):
         """Run a pod that follows a round. Return its outputs, or None if it fails."""
         node = self._node(parent, inputs.get("stage", template), "Pod", template, place)
         identity = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
-        of_the_run = self.parameters.model_dump(include=identity)
-        parameters = RoundParameters.model_validate({**of_the_run, **inputs, "chained": True})
+        run_identity = self.parameters.model_dump(include=identity)
+        parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
         yield self.latency / 2
         began = self.cluster.engine.seconds
         while True:
-            poll, journal = _OnePoll(self.cluster, step), Outputs()
+            poll = _OnePoll(self.cluster, step)
+            journal = Outputs()
             try:
                 result = run_round(cast("ManagementCluster", poll), cast("Clock", poll), journal, parameters)
                 break
@@ -162,7 +167,9 @@ class Rounds(ABC):
             yield self._poll_period(began)
 
     def _poll_period(self, began: float) -> float:
-        return min(max((self.cluster.engine.seconds - began) / 10, 2), 20)
+        """Poll less often as the wait grows, between every 2 and every 20 seconds."""
+        waited = self.cluster.engine.seconds - began
+        return min(max(waited / 10, 2), 20)
 
     def _stored_rounds(self) -> object:
         lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))
@@ -172,7 +179,8 @@ class Rounds(ABC):
     def _hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:
         """Run the hooks of one phase, and return whether the round goes on."""
         group = self._node(parent, phase.template, "Steps", phase.template, call=call)
-        values, results = decode_call(call), {}
+        values = decode_call(call)
+        results = {}
         for place, name in enumerate(self._in_order(phase, list(values))):
             retry = self._node(group, name, "Retry", phase.template_of(name), place)
             result = yield from self._hook(group, place, phase, name, values[name])
@@ -185,6 +193,7 @@ class Rounds(ABC):
         return True
 
     def _node(self, parent: Object, step: str, kind: str, template: str, place: int = 0, **inputs: str) -> Object:
+        """Add a running node to the Workflow. `place` is the index of its step group in the parent."""
         node_id = str(len(self.nodes))
         self.nodes[node_id] = {
             "id": node_id,

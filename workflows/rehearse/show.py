@@ -26,9 +26,9 @@ def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" 
     elif output == "name":
         print(rehearsal.scenario)
     elif log:
-        _print(rehearsal, console)
+        _print_log(rehearsal, console)
     else:
-        _show(rehearsal, console)
+        _print_table(rehearsal, console)
 
 
 def timeline(rehearsal: Rehearsal) -> str:
@@ -38,10 +38,10 @@ def timeline(rehearsal: Rehearsal) -> str:
 
 
 def log_text(lines: list[Line]) -> str:
-    return "".join(f"{_clock(line)}  {line.step:<13}  {line.text}\n" for line in lines)
+    return "".join(f"{_elapsed_time(line)}  {line.step:<13}  {line.text}\n" for line in lines)
 
 
-def _clock(line: Line) -> str:
+def _elapsed_time(line: Line) -> str:
     minutes, seconds = divmod(line.elapsed, 60)
     return f"+{minutes // 60}:{minutes % 60:02}:{seconds:02}"
 
@@ -53,11 +53,11 @@ def _summary(rehearsal: Rehearsal) -> str:
     )
     return (
         f"exit {rehearsal.exit} after {rehearsal.simulated_seconds // 60} simulated minutes; at most: {worst}\n"
-        f"again: {program.name()} rehearse {rehearsal.typed} --seed {rehearsal.seed}\n"
+        f"again: {program.name()} rehearse {rehearsal.arguments} --seed {rehearsal.seed}\n"
     )
 
 
-def _show(rehearsal: Rehearsal, console: "Console | None") -> None:
+def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
     """Animate the table on a real terminal, and print plain text otherwise, even if FORCE_COLOR is set."""
     from rich.console import Console
 
@@ -68,7 +68,7 @@ def _show(rehearsal: Rehearsal, console: "Console | None") -> None:
         console.file.write(brief.text(rehearsal))
 
 
-def _print(rehearsal: Rehearsal, console: "Console | None") -> None:
+def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
     from rich.console import Console
     from rich.text import Text
 
@@ -77,7 +77,9 @@ def _print(rehearsal: Rehearsal, console: "Console | None") -> None:
         console.file.write(timeline(rehearsal))
         return
     for line in rehearsal.lines:
-        row = Text.assemble((_clock(line), "dim"), "  ", (f"{line.step:<13}", "cyan"), "  ", (line.text, _style(line)))
+        row = Text.assemble(
+            (_elapsed_time(line), "dim"), "  ", (f"{line.step:<13}", "cyan"), "  ", (line.text, _style(line))
+        )
         console.print(row, soft_wrap=True)
     console.print(Text(_summary(rehearsal).rstrip(), style="bold"), soft_wrap=True)
 

@@ -4,7 +4,7 @@ It records the simulation's true state, not what the workflow's steps observe.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from guards.simulator.conditions import HELD
@@ -19,9 +19,9 @@ class Slot:
     """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
 
     scope: str
-    was: str
+    original: str
     """The name of the Machine that ran on this physical server when the simulated run began."""
-    now: str
+    latest: str
     """The name of the latest Machine on this physical server.
 
     Until the server's original Machine is replaced, this is that Machine's name.
@@ -32,12 +32,12 @@ class Slot:
     """The simulated time at which this physical server first went out of service. None if it never did."""
     since: float = 0.0
     """The time when the server last went into or out of service."""
-    before: float = 0.0
+    past_downtime: float = 0.0
     """The server's total downtime in seconds, excluding an outage that is still going on."""
 
     def down(self, now: float) -> float:
         """Return the total seconds of downtime up to `now`."""
-        return self.before + (0.0 if self.state == READY else now - self.since)
+        return self.past_downtime + (0.0 if self.state == READY else now - self.since)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,41 +48,46 @@ class Frame:
     slots: tuple[Slot, ...]
 
 
-class Film:
+class FrameRecorder:
     """A recorder that saves the state of all simulated servers, as a Frame, whenever one of them changes."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
-        self._slots = {m.server: Slot(m.pool.scope, m.name, m.name) for m in simulation.machines()}
+        self._slots: dict[str, Slot] = {}
+        for machine in simulation.machines():
+            self._slots[machine.server] = Slot(machine.pool.scope, machine.name, machine.name)
         self._began = simulation.engine.seconds
         self._frames = [Frame(0.0, tuple(self._slots.values()))]
-        simulation.each_event.append(self._look)
+        simulation.each_event.append(self._record_change)
 
     @property
     def _now(self) -> float:
         return self._simulation.engine.seconds - self._began
 
-    def _look(self) -> None:
+    def _record_change(self) -> None:
         now = self._now
-        inside = {machine.server: machine for machine in self._simulation.machines()}
-        fresh = {server: _next(slot, inside.get(server), now) for server, slot in self._slots.items()}
-        if fresh != self._slots:
-            self._slots = fresh
-            self._frames.append(Frame(now, tuple(fresh.values())))
+        by_server = {machine.server: machine for machine in self._simulation.machines()}
+        slots = {server: _update_slot(slot, by_server.get(server), now) for server, slot in self._slots.items()}
+        if slots != self._slots:
+            self._slots = slots
+            self._frames.append(Frame(now, tuple(slots.values())))
 
     def frames(self) -> tuple[Frame, ...]:
         """Return the recorded frames, followed by one for the current time."""
         return (*self._frames, Frame(self._now, tuple(self._slots.values())))
 
 
-def _next(slot: Slot, machine: MachineRecord | None, now: float) -> Slot:
-    state, name = _state(machine), machine.name if machine else slot.now
-    if (state, name) == (slot.state, slot.now):
+def _update_slot(slot: Slot, machine: MachineRecord | None, now: float) -> Slot:
+    state = _state(machine)
+    name = machine.name if machine else slot.latest
+    if (state, name) == (slot.state, slot.latest):
         return slot
-    turned = (state == READY) != (slot.state == READY)
-    first = now if turned and slot.down_at is None else slot.down_at
-    since, before = (now, slot.down(now)) if turned else (slot.since, slot.before)
-    return Slot(slot.scope, slot.was, name, state, first, since, before)
+    updated = replace(slot, latest=name, state=state)
+    if (state == READY) == (slot.state == READY):
+        return updated
+    # The server has gone out of service, or has come back.
+    down_at = now if slot.down_at is None else slot.down_at
+    return replace(updated, down_at=down_at, since=now, past_downtime=slot.down(now))
 
 
 def _state(machine: MachineRecord | None) -> str:

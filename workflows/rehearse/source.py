@@ -9,7 +9,7 @@ from guards.flags import BadInput
 from guards.kube.access import CLUSTER
 from guards.shared.resources import CLUSTERS
 from guards.shared.text import did_you_mean
-from workflows.rehearse import blueprint, live
+from workflows.rehearse import blueprint, live, snapshots
 from workflows.rehearse.blueprint import Blueprint
 from workflows.rehearse.own import EXAMPLE
 from workflows.site import Site
@@ -32,7 +32,7 @@ class Source:
         return bool(self.which.site or self.from_cluster or self.snapshot)
 
     @property
-    def typed(self) -> list[str]:
+    def arguments(self) -> list[str]:
         """The command-line flags that chose the cluster to simulate, such as `--snapshot FILE`.
 
         They are printed in the command that repeats the simulation.
@@ -42,75 +42,76 @@ class Source:
             "--context": self.which.context, "--namespace": self.which.namespace,
         }  # fmt: skip
         flags = [f"{flag} {shlex.quote(str(value))}" for flag, value in values.items() if value is not None]
-        return [*(["--from-cluster"] if self.from_cluster else []), *flags]
+        if self.from_cluster:
+            flags.insert(0, "--from-cluster")
+        return flags
 
     def blueprint(self) -> Blueprint:
-        """Return the description of the cluster to simulate, from the snapshot file, live cluster, config file or
-        built-in example. Raises Problem.
-        """
+        """Return the cluster to simulate, from the source that the options select. Raises Problem."""
         if self.snapshot is not None:
-            return self._recorded(self.snapshot)
+            return self._from_snapshot(self.snapshot)
         if self.from_cluster:
-            return self._live()
+            return self._from_live_cluster()
         if self.which.site is None and not SITE.exists() and "clusterName" not in self.which.given:
             return EXAMPLE
-        return self._described()
+        return self._from_config()
 
-    def _recorded(self, path: Path) -> Blueprint:
+    def _from_snapshot(self, path: Path) -> Blueprint:
         if self.which.site or self.from_cluster:
             raise Problem(
                 Exit.USAGE, "--snapshot cannot be combined with another source. Next: omit --site and --from-cluster"
             )
         try:
-            found = blueprint.load(path)
-        except blueprint.BadBlueprint as error:
+            saved = snapshots.load(path)
+        except snapshots.BadSnapshot as error:
             again = "fix it, or create a new one with --from-cluster --save"
             raise Problem(Exit.USAGE, f"{error}. Next: {again}") from error
-        own = {"clusterName": found.cluster, "clusterNamespace": found.namespace}
-        if own | self.which.given != self.which.given | own:
+        identity = {"clusterName": saved.cluster, "clusterNamespace": saved.namespace}
+        if any(self.which.given.get(name, value) != value for name, value in identity.items()):
             raise Problem(
-                Exit.USAGE, f"{path} is a snapshot of {found.namespace}/{found.cluster}. Next: omit --cluster"
+                Exit.USAGE, f"{path} is a snapshot of {saved.namespace}/{saved.cluster}. Next: omit --cluster"
             )
-        return found
+        return saved
 
-    def _live(self) -> Blueprint:
-        where = self.which.target()
+    def _from_live_cluster(self) -> Blueprint:
+        target = self.which.target()
         with self.which.connected() as client:
             client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
             try:
-                of_runs = live.parameters_of_runs(client, where.namespace, where.parameters)
-                return live.blueprint(
-                    client, client, where.parameters, self._defaults(where) if of_runs is None else of_runs
-                )
+                values = live.parameters_of_runs(client, target.namespace, target.parameters)
+                if values is None:
+                    values = self._defaults(target)
+                return live.blueprint(client, client, target.parameters, values)
             except live.NothingToRehearse as error:
                 raise Problem(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
-                raise Problem(error.exit, f"WorkflowTemplate in {where.namespace}: {error}") from error
+                raise Problem(error.exit, f"WorkflowTemplate in {target.namespace}: {error}") from error
 
-    def _defaults(self, where: Target) -> dict[str, str]:
+    def _defaults(self, target: Target) -> dict[str, str]:
         """Return the config file's run parameters, as a fallback when the WorkflowTemplate cannot be read."""
-        site, asked = self._site(), where.parameters
+        site = self._site()
+        asked = target.parameters
         origin = f"the parameters in {self.which.site or SITE}" if site else "the default parameters"
-        say(f"no readable WorkflowTemplate in namespace {where.namespace}; using {origin}")
+        say(f"no readable WorkflowTemplate in namespace {target.namespace}; using {origin}")
         return blueprint.defaults_of(site, asked.cluster_namespace, asked.cluster_name) if site else {}
 
     def _site(self) -> Site | None:
         return load_site(self.which.site or SITE) if self.which.site or SITE.exists() else None
 
-    def _described(self) -> Blueprint:
-        """Return the description of the cluster to simulate from the config file, and print any pool sizes that had to
-        be assumed.
-        """
-        where = self.which.target().parameters
-        wanted = f"{where.cluster_namespace}/{where.cluster_name}"
+    def _from_config(self) -> Blueprint:
+        """Return the cluster as the config file describes it, and print the pool sizes that had to be assumed."""
+        parameters = self.which.target().parameters
+        wanted = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
         site = self._site()
         if site is None:
             raise Problem(Exit.USAGE, f"no config file describes {wanted}. {NEXT}")
-        path, listed = self.which.site or SITE, {f"{each.namespace}/{each.name}": each for each in site.clusters}
-        if (found := listed.get(wanted)) is None:
-            near = did_you_mean(wanted, listed) or "."
-            raise Problem(Exit.USAGE, f"{path} has no cluster {wanted}{near} {NEXT}, or correct --cluster")
-        described, assumed = blueprint.of_site(site, found)
+        path = self.which.site or SITE
+        listed = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
+        cluster = listed.get(wanted)
+        if cluster is None:
+            hint = did_you_mean(wanted, listed) or "."
+            raise Problem(Exit.USAGE, f"{path} has no cluster {wanted}{hint} {NEXT}, or correct --cluster")
+        described, assumed = blueprint.of_site(site, cluster)
         if assumed:
-            say(f"{path} does not list the pools of {found.name}; assuming {', '.join(assumed)}. {NEXT}")
+            say(f"{path} does not list the pools of {cluster.name}; assuming {', '.join(assumed)}. {NEXT}")
         return described

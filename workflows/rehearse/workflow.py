@@ -55,7 +55,9 @@ class Workflow(Rounds):
     latency = 1.0
 
     def __init__(self, surroundings: Surroundings, parameters: Parameters) -> None:
-        self.cluster, self.parameters, self.nodes = surroundings.world, parameters, _SharedNodes()
+        self.cluster = surroundings.world
+        self.parameters = parameters
+        self.nodes = _SharedNodes()
         self.lines: list[Line] = []
         self.decision = ""
         """The decision of the first preflight."""
@@ -155,6 +157,7 @@ class Workflow(Rounds):
         return result
 
     def _evaluate(self, monitor: Monitor, pod: Object) -> None:
+        """Evaluate the checks for as long as the pod runs, as the monitor's threads do in a real pod."""
         if monitor.evaluators and pod["phase"] == "Running":
             for check in monitor.evaluators:
                 monitor.evaluate(check)
@@ -244,9 +247,11 @@ class Workflow(Rounds):
         """Raise _Held once no machine has changed for longer than all timers of the run together."""
         if pod["phase"] != "Running":
             return
-        now, states = self.cluster.engine.seconds, self._machine_states()
+        now = self.cluster.engine.seconds
+        states = self._machine_states()
         if states != before:
-            since, self._idle_suspensions = now, 0
+            since = now
+            self._idle_suspensions = 0
         if now - max(since, self._surroundings.last_change()) > _patience(self.parameters).total_seconds():
             raise _Held(*self._journal.latest_findings)
         self.cluster.engine.after(60, partial(self._look_for_hold, pod, states, since))
@@ -255,7 +260,8 @@ class Workflow(Rounds):
         return [(machine.name, machine.serving) for machine in self.cluster.machines()]
 
     def _after_rollout(self, result: Result) -> Result:
-        name, journal = self.parameters.workflow_name, Outputs()
+        name = self.parameters.workflow_name
+        journal = Outputs()
         run_step(CONCLUDE, Environment(self.cluster, self.cluster, journal), self.parameters)
         if call := journal.values.get(CALL):
             for seconds in self._hooks({"name": f"{name}.onExit", "id": ""}, Phase.AFTER_ROLLOUT, call):
@@ -288,6 +294,7 @@ def _goes_on(result: Result) -> bool:
 
 
 def _patience(parameters: Parameters) -> timedelta:
+    """Return how long a run can stand still and yet go on: all its timers, one after the other."""
     soak = max((pool.soak for pool in parse_canary(parameters.canary).values()), default=timedelta(0))
     stable = max((check.stable_seconds for check in decode(parameters.checks)), default=0)
     timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)

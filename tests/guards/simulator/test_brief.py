@@ -15,7 +15,7 @@ from workflows.rehearse.slots import READY, Frame, Slot, worst
 def test_demo_scenario_never_has_two_machines_down() -> None:
     demo = played("one-by-one")
     assert worst(demo.frames)[0] == 1
-    assert all(slot.state == READY and slot.now != slot.was for slot in demo.frames[-1].slots)
+    assert all(slot.state == READY and slot.latest != slot.original for slot in demo.frames[-1].slots)
     assert "control-plane 1, workers 1, together 1" in text(demo)
 
 

@@ -20,6 +20,7 @@ from guards.kube.ports import Object
 from guards.library.recorded import objects_in
 from guards.library.results import Finding, GuardError, Result
 from guards.shared.check_specs import ObjectCheck, decode
+from guards.shared.labels import meets_requirement
 from guards.shared.text import printable
 from workflows.library.runs import RunError, public_errors, target_of
 from workflows.library.simulation.arguments import checks_named, instant_of, listed_cluster
@@ -29,6 +30,9 @@ from workflows.site.model import exportable
 
 T = TypeVar("T")
 _TERM = re.compile(r"(!?)\s*([\w./-]+)\s*(!=|==?|<|>|in|notin|)\s*\(?(.*?)\)?", re.DOTALL)
+_OPERATOR_NAMES = {"<": "lt", ">": "gt"}
+_TERM_SEPARATOR = re.compile(r",(?![^(]*\))")
+"""A comma outside parentheses."""
 
 
 def evaluate_check(
@@ -64,7 +68,9 @@ def evaluate_check(
             raise RunError(f"{name} means several checks. Next: pass one of {', '.join(map(str, (check, *others)))}")
         if not isinstance(source, ObjectCheck):
             raise RunError(f"check {check} has no CEL expression, so it needs its server. Next: capi-rollout drill")
-        supplied = _Supplied(objects, ServerClock().now() if at is None else instant_of("at", at))
+        now = ServerClock().now() if at is None else instant_of("at", at)
+        supplied = _SuppliedObjects(objects, now)
+        # Only a check of the management cluster, which needs no Secret, defaults to the Cluster's namespace.
         namespace = source.namespace or ("" if source.secret else entry.namespace)
         try:
             outcome = object_checks.evaluate(source, Expression(source.expression), supplied, namespace)
@@ -77,7 +83,7 @@ def evaluate_check(
     return Result(int(Exit.REFUSED), message, (Finding("check", "", message),))
 
 
-class _Supplied:
+class _SuppliedObjects:
     """A test's objects, selected as an API server would."""
 
     def __init__(self, objects: object, at: datetime) -> None:
@@ -104,7 +110,7 @@ class _Supplied:
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")
-        terms = re.split(r",(?![^(]*\))", valid_selector(labels)) if labels else []
+        terms = _TERM_SEPARATOR.split(valid_selector(labels)) if labels else []
         results = []
         for item in self._objects:
             if (item["apiVersion"], item["kind"]) != (api_version, kind.name):
@@ -116,13 +122,12 @@ class _Supplied:
 
 
 def _satisfies(labels: Mapping[str, str], term: str) -> bool:
+    """Evaluate one term of a selector in kubectl's syntax, such as `!app` or `tier in (web, db)`."""
     match = _TERM.fullmatch(term.strip())
     assert match, "the selector has been validated"
-    negated, key, operator, operand = match.groups()
+    negation, key, operator, operand = match.groups()
+    label = str(labels[key]) if key in labels else None
     if not operator:
-        return (key in labels) != bool(negated)
-    if operator in ("<", ">"):
-        value = str(labels.get(key, ""))
-        return value.isdecimal() and (int(value) < int(operand) if operator == "<" else int(value) > int(operand))
-    is_listed = labels.get(key) in [value.strip() for value in operand.split(",")]
-    return is_listed != (operator in ("!=", "notin"))
+        return meets_requirement(label, negation or "exists", ())
+    values = tuple(value.strip() for value in operand.split(","))
+    return meets_requirement(label, _OPERATOR_NAMES.get(operator, operator), values)

@@ -54,7 +54,8 @@ class Injector:
     """Applies the faults to a simulation, and knows which checks fail."""
 
     def __init__(self, world: Simulation, checks: Collection[Check], wanted: Iterable[Fault]) -> None:
-        self._world, self._checks = world, checks
+        self._world = world
+        self._checks = checks
         self._machines = {machine.name: machine for machine in world.machines()}
         self._hosts = {machine.name: machine.server for machine in world.machines()}
         self._failing_until: dict[Check, float] = {}
@@ -82,6 +83,7 @@ class Injector:
         return [f"fault {fault._kind} {fault._target}" for fault in self._unused]
 
     def cancel_unused(self) -> None:
+        """Cancel the timed faults at the end of the run. A bad image stays bad, if Cluster API goes on."""
         self._unused = [fault for fault in self._unused if fault._kind == "never_boots"]
 
     def _validate(self, fault: Fault) -> None:
@@ -96,7 +98,7 @@ class Injector:
 
     def _arm(self, fault: Fault) -> None:
         if fault._kind == "never_boots":
-            self._world.once(partial(self._is_reused, fault._target, fault._target), partial(self._strike, fault))
+            self._world.once(partial(self._is_reused, fault._target, fault._target), partial(self._inject, fault))
         elif fault._after:
             leaving = self._machines[fault._after]
             self._world.once(lambda: leaving.deleted is not None, partial(self._schedule, fault))
@@ -107,11 +109,11 @@ class Injector:
         end = fault._at + (fault._lasting or timedelta(0))
         self.last_change = max(self.last_change, self._world.engine.seconds + end.total_seconds())
         if fault._at:
-            self._world.engine.after(fault._at.total_seconds(), partial(self._strike, fault))
+            self._world.engine.after(fault._at.total_seconds(), partial(self._inject, fault))
         else:
-            self._strike(fault)
+            self._inject(fault)
 
-    def _strike(self, fault: Fault) -> None:
+    def _inject(self, fault: Fault) -> None:
         if fault not in self._unused:
             return
         self._unused.remove(fault)
@@ -127,21 +129,21 @@ class Injector:
             self._world.plan(successor.name, boot=NEVER)
             self._world.broken.add(successor.name)
 
-    def _keep_off(self, first: str) -> None:
-        machine = self._on_host_of(first)
+    def _keep_off(self, original: str) -> None:
+        """Switch off the host of this original machine, now and whenever another Machine claims it."""
+        machine = self._on_host_of(original)
         if machine:
             machine.boots += 1  # cancels the remaining steps of its start
             if machine.node:
                 faults.power_loss(self._world, machine.name)
             else:
                 machine.booted_at = None
-        self._world.once(
-            partial(self._is_reused, first, machine.name if machine else ""), partial(self._keep_off, first)
-        )
+        has_successor = partial(self._is_reused, original, machine.name if machine else "")
+        self._world.once(has_successor, partial(self._keep_off, original))
 
-    def _is_reused(self, first: str, previous: str) -> bool:
-        machine = self._on_host_of(first)
+    def _is_reused(self, original: str, previous: str) -> bool:
+        machine = self._on_host_of(original)
         return machine is not None and machine.name != previous
 
-    def _on_host_of(self, first: str) -> MachineRecord | None:
-        return next((machine for machine in self._world.machines() if machine.server == self._hosts[first]), None)
+    def _on_host_of(self, original: str) -> MachineRecord | None:
+        return next((machine for machine in self._world.machines() if machine.server == self._hosts[original]), None)

@@ -9,6 +9,7 @@ from datetime import datetime
 from io import StringIO
 from subprocess import TimeoutExpired
 from types import MappingProxyType
+from typing import NamedTuple
 
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
 from guards.shared.text import described
@@ -21,8 +22,14 @@ from workflows.rehearse.surroundings import Attempt
 from workflows.site import Hook, Site
 
 Key = tuple[Phase, str]
-Ending = tuple[int, str, str]
-"""A hook's exit code, its result, and the cause of its failure."""
+
+
+class Ending(NamedTuple):
+    """How one attempt of a hook has ended."""
+
+    exit_code: int = 0
+    result: str = ""
+    error: str = ""
 
 
 class Hooks:
@@ -40,12 +47,12 @@ class Hooks:
             self.configured |= {(phase, hook.name): hook for hook in site.hooks_in(phase) if hook.name in names}
         self._stand_ins: dict[Key, Callable[..., object]] = {}
         for name in sorted(stand_ins, key=lambda name: "/" in str(name)):  # PHASE/NAME overrides NAME
-            for key in self._named(name):
-                _require_fit(stand_ins[name], self.configured[key])
+            for key in self._keys_of(name):
+                _require_callable(stand_ins[name], self.configured[key])
                 self._stand_ins[key] = stand_ins[name]
         self._executed: set[Key] = set()
         for name in execute:
-            for key in self._named(name):
+            for key in self._keys_of(name):
                 if key in self._stand_ins:
                     raise RunError(f"hook {name} is in both hooks and execute. Next: remove it from one")
                 if self.configured[key].python is None:
@@ -95,47 +102,59 @@ class Hooks:
         if "prepared" in arguments and is_unprepared and has_assumed:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
-    def call(self, phase: Phase, name: str, of_the_run: Mapping[str, str], now: datetime) -> Attempt:
+    def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> Attempt:
         key = phase, name
         hook = self.configured[key]
-        values = {value: of_the_run.get(value, "") for value in hook.values} | hook.with_
-        code, result, error = 0, "", ""
+        values = {value: run_values.get(value, "") for value in hook.values} | hook.with_
         if key in self._stand_ins:
-            code, result, error = _in_process(self._stand_ins[key], values)
+            ending = _call_stand_in(self._stand_ins[key], values)
         elif key in self._executed:
-            code, result, error = self._exported(phase, hook, values)
-        frozen = MappingProxyType(values)
-        self.calls.append(
-            HookCall(name, phase.value, values["machine"], frozen, now, self._has_code(key), result, error)
+            ending = self._run_program(phase, hook, values)
+        else:
+            ending = Ending()
+        call = HookCall(
+            name=name,
+            phase=phase.value,
+            machine=values["machine"],
+            values=MappingProxyType(values),
+            at=now,
+            executed=self._has_code(key),
+            result=ending.result,
+            error=ending.error,
         )
-        if not code:
-            return Attempt(result)
-        return Attempt(failure=f"main: Error (exit code {code})" + (f": {error}" if hook.log_in_message else ""))
+        self.calls.append(call)
+
+        if ending.exit_code == 0:
+            return Attempt(ending.result)
+        failure = f"main: Error (exit code {ending.exit_code})"
+        if hook.log_in_message:
+            failure += f": {ending.error}"
+        return Attempt(failure=failure)
 
     def _has_code(self, key: Key) -> bool:
         return key in self._stand_ins or key in self._executed
 
-    def _named(self, wanted: str) -> list[Key]:
+    def _keys_of(self, wanted: str) -> list[Key]:
         keys = [(phase, name) for phase, name in self.configured if wanted in (name, f"{phase}/{name}")]
         if not keys:
             known = [f"{phase}/{name}" if "/" in str(wanted) else name for phase, name in self.configured]
             require_known("hook", wanted, dict.fromkeys(known))
         return keys
 
-    def _exported(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> Ending:
+    def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> Ending:
         from workflows.library.hook_runs import run_hook  # slow: Hera
 
         settable = {name: value for name, value in values.items() if not is_always_empty(name, phase)}
         try:
             done = run_hook(self._site, phase.value, hook.name, settable)
         except TimeoutExpired:
-            return 143, "", f"it exceeded its timeout of {hook.timeout}"
+            return Ending(143, error=f"it exceeded its timeout of {hook.timeout}")  # a pod would get SIGTERM
         if done:
-            return 0, done.result, ""
-        return done.exit_code, "", done.log.strip() or f"exit code {done.exit_code}"
+            return Ending(result=done.result)
+        return Ending(done.exit_code, error=done.log.strip() or f"exit code {done.exit_code}")
 
 
-def _require_fit(function: Callable[..., object], hook: Hook) -> None:
+def _require_callable(function: Callable[..., object], hook: Hook) -> None:
     """Raise RunError unless the function can be called, because that mistake would pass for a failing hook."""
     if not callable(function) or inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
         raise RunError(f"hook {hook.name} is {described(function)}, expected an ordinary function")
@@ -146,17 +165,21 @@ def _require_fit(function: Callable[..., object], hook: Hook) -> None:
         raise RunError(f"the function for hook {hook.name}: {error}. It can take {', '.join(names)}") from error
 
 
-def _in_process(function: Callable[..., object], values: Mapping[str, str]) -> Ending:
-    printed, returned = StringIO(), None
+def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -> Ending:
+    printed = StringIO()
+    returned = None
     try:
         with redirect_stdout(printed):
             returned = function(**{name: value for name, value in values.items() if accepts(function, name)})
     except SystemExit as error:
         if error.code not in (None, 0):
-            return error.code if isinstance(error.code, int) else 1, "", f"SystemExit: {error}"
+            exit_code = error.code if isinstance(error.code, int) else 1
+            return Ending(exit_code, error=f"SystemExit: {error}")
     except Exception as error:
-        return 1, "", f"{type(error).__name__}: {error}"
+        return Ending(1, error=f"{type(error).__name__}: {error}")
     if returned is None:
-        return 0, printed.getvalue().removesuffix("\n"), ""
+        return Ending(result=printed.getvalue().removesuffix("\n"))
+    if isinstance(returned, str):
+        return Ending(result=returned)
     # A Mock returns another one, whose text would differ from run to run.
-    return 0, returned if isinstance(returned, str) else json.dumps(returned, default=lambda _: None), ""
+    return Ending(result=json.dumps(returned, default=lambda _: None))

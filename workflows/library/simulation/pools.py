@@ -14,27 +14,37 @@ from workflows.site import Cluster, Site
 CONTROL_PLANE = Scope.CONTROL_PLANE.value
 
 
-def sized(site: Site, cluster: Cluster, wanted: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
+def blueprint_for(site: Site, cluster: Cluster, wanted: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
     """Return the cluster to simulate, and the pools whose size had to be assumed. Raises RunError."""
     blueprint, _ = of_site(site, cluster)
-    own_name, workers = blueprint.control_plane.name, worker_sizes(cluster)
-    sizes = {CONTROL_PLANE: cluster.control_plane.replicas if cluster.control_plane else None, **workers}
-    names_workers = bool(cluster.workers or cluster.worker_order)
-    for name, size in wanted.items():
-        key = CONTROL_PLANE if name == own_name and name not in workers else name
-        if key not in sizes and _is_misspelled_control_plane(key):
-            require_known("pool", key, [CONTROL_PLANE, *workers])
-        if key not in sizes and names_workers:
-            _require_complete(key, wanted, workers)
-        elif key not in sizes and f"{cluster.name}-workers" not in wanted:
-            sizes.pop(f"{cluster.name}-workers", None)  # the test's pools take the place of the assumed one
-        sizes[key] = size
+    control_plane_name = blueprint.control_plane.name
+    sizes = _merge_sizes(cluster, control_plane_name, wanted)
     assumed = [name for name, size in sizes.items() if size is None]
     # The simulator identifies pools by name alone, and hooks and checks refer to that of the workers.
-    control_plane = _pool(f"{own_name}-cp" if own_name in sizes else own_name, sizes.pop(CONTROL_PLANE))
+    if control_plane_name in sizes:
+        control_plane_name += "-cp"
+    control_plane = _pool(control_plane_name, sizes.pop(CONTROL_PLANE))
     pools = tuple(_pool(name, size) for name, size in sizes.items() if size != 0)
     blueprint = blueprint.model_copy(update={"control_plane": control_plane, "workers": pools})
     return blueprint.with_values(defaults_of(site, cluster.namespace, cluster.name)), assumed
+
+
+def _merge_sizes(cluster: Cluster, control_plane_name: str, wanted: Mapping[str, int]) -> dict[str, int | None]:
+    """Return the size of each pool: the test's, else the config's, else None."""
+    workers = worker_sizes(cluster)
+    sizes = {CONTROL_PLANE: cluster.control_plane.replicas if cluster.control_plane else None, **workers}
+    assumed_pool = f"{cluster.name}-workers"
+    for name, size in wanted.items():
+        key = CONTROL_PLANE if name == control_plane_name and name not in workers else name
+        if key not in sizes:
+            if _is_misspelled_control_plane(key):
+                require_known("pool", key, [CONTROL_PLANE, *workers])
+            if cluster.workers or cluster.worker_order:
+                _require_complete(key, wanted, workers)
+            elif assumed_pool not in wanted:
+                sizes.pop(assumed_pool, None)  # the test's pools take its place
+        sizes[key] = size
+    return sizes
 
 
 def _is_misspelled_control_plane(name: str) -> bool:
@@ -62,8 +72,11 @@ def _pool(name: str, size: int | None) -> Pool:
 def changed_pools(blueprint: Blueprint, scope: Scope, names: list[str] | None) -> list[Pool]:
     """Return the pools that the commit changes: the named ones, or else those in the run's scope."""
     if names is None:
-        workers = [] if scope is Scope.CONTROL_PLANE else list(blueprint.workers)
-        return workers if scope is Scope.WORKERS else [blueprint.control_plane, *workers]
+        if scope is Scope.CONTROL_PLANE:
+            return [blueprint.control_plane]
+        if scope is Scope.WORKERS:
+            return list(blueprint.workers)
+        return [blueprint.control_plane, *blueprint.workers]
     pools = {CONTROL_PLANE: blueprint.control_plane} | {pool.name: pool for pool in blueprint.pools}
     for name in names:
         require_known("pool", name, pools)

@@ -14,16 +14,19 @@ QUIET = 1800.0
 
 
 class Recorder:
+    """Takes a `Moment` whenever a machine changes."""
+
     def __init__(self, world: Simulation, values: Mapping[str, str]) -> None:
         """`values` are the run parameters with which the guards judge a moment."""
-        self._world, self._values = world, values
+        self._world = world
+        self._values = values
         self._hosts = {machine.server: machine.name for machine in world.machines()}
         self._states: list[tuple[object, ...]] = []
         self.moments: list[Moment] = []
         self.removed: dict[str, str] = {}
         """The pool of each removed machine, in the order of their removal."""
-        world.each_event.append(self._look)
-        self._look()
+        world.each_event.append(self._record_change)
+        self._record_change()
 
     def follow_until_quiet(self) -> None:
         recorded = 0
@@ -32,7 +35,8 @@ class Recorder:
             self._world.advance(QUIET)
 
     def record(self) -> None:
-        now, objects = self._world.now(), self._world.objects()
+        now = self._world.now()
+        objects = self._world.objects()
 
         def opener() -> nullcontext[tuple[Recording, Recording]]:
             recording = Recording(objects, now)
@@ -42,9 +46,11 @@ class Recorder:
         down = tuple(name for host, name in self._hosts.items() if host not in serving)
         self.moments.append(Moment(now, down, Cluster(opener, self._values)))
 
-    def _look(self) -> None:
+    def _record_change(self) -> None:
         machines = self._world.machines()
-        states: list[tuple[object, ...]] = [(m.name, m.serving, m.ready(), m.deleted) for m in machines]
+        states: list[tuple[object, ...]] = [
+            (machine.name, machine.serving, machine.ready(), machine.deleted) for machine in machines
+        ]
         if states == self._states:
             return
         self._states = states

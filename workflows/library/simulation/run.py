@@ -21,11 +21,11 @@ from workflows.library.simulation import caveats
 from workflows.library.simulation.arguments import duration_of, instant_of, listed_cluster, names_in
 from workflows.library.simulation.faults import Fault, Injector
 from workflows.library.simulation.hooks import Hooks
-from workflows.library.simulation.pools import changed_pools, sized
+from workflows.library.simulation.pools import blueprint_for, changed_pools
 from workflows.library.simulation.recorder import Recorder
 from workflows.library.simulation.results import SimulatedRun
 from workflows.rehearse.blueprint import defaults_of
-from workflows.rehearse.own import committed
+from workflows.rehearse.own import start_upgrade
 from workflows.rehearse.play import run_parameters
 from workflows.rehearse.show import log_text
 from workflows.rehearse.surroundings import Attempt, Surroundings
@@ -35,8 +35,9 @@ from workflows.site.model import exportable
 
 _LEFT_OUT = ("preconditions", "requiredConditions", "rebootFreed")
 """The run parameters that need objects or controllers which the simulator lacks."""
-_POLL_INTERVAL, _LAG = "2m", 5.0
-"""Polls take most of a simulation's time, so there are fewer. Each change and each timer still causes one."""
+# Polls take most of a simulation's time, so there are fewer. Each change and each timer still causes one.
+_POLL_INTERVAL = "2m"
+_LAG = 5.0
 
 
 def simulate(  # noqa: PLR0913 - all but the first are optional
@@ -77,15 +78,15 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         site = exportable(site)
         target = target_of(site, cluster, parameters, None)
         entry = listed_cluster(site, target.parameters)
-        if (provider := site.provider_of(entry)) not in PROVIDERS:
-            raise RunError(
-                f"{entry.name} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be simulated"
-            )
+        _require_simulated_provider(site, entry)
         values = _values(site, entry, target.given)
         simulated = run_parameters(values)
-        blueprint, assumed = sized(site, entry, pools or {})
-        rolling = changed_pools(blueprint, simulated.scope, None if changed is None else names_in("changed", changed))
-        world = committed(blueprint, rolling, simulated, start=START if start is None else instant_of("start", start))
+        blueprint, assumed = blueprint_for(site, entry, pools or {})
+        changed_names = None if changed is None else names_in("changed", changed)
+        rolling = changed_pools(blueprint, simulated.scope, changed_names)
+        start = START if start is None else instant_of("start", start)
+
+        world = start_upgrade(blueprint, rolling, simulated, start=start)
         if simulated.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
             world.lag = _LAG
         surroundings = _TestSurroundings(
@@ -128,6 +129,14 @@ class _TestSurroundings(Surroundings):
 
     def last_change(self) -> float:
         return self.faults.last_change
+
+
+def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
+    provider = site.provider_of(cluster)
+    if provider not in PROVIDERS:
+        raise RunError(
+            f"{cluster.name} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be simulated"
+        )
 
 
 def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
