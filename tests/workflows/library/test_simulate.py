@@ -153,6 +153,12 @@ def test_dead_machine_is_repaired_during_a_wait(site, wait, approve_after):
     assert "a person approves" not in run.log
 
 
+def test_dead_machine_that_no_run_repairs_holds_it_beyond_the_window(site):
+    run = simulate(site(**WINDOW), faults=[Fault.power_off("lab-cp-1", at="10m")], **ONE)
+    assert (run.outcome, run.replaced) == ("held", ()), run.log
+    assert run.duration > timedelta(days=5, hours=22)
+
+
 def test_two_dead_machines_end_a_waiting_run(site):
     faults = [Fault.power_off("web-1", at="10m"), Fault.power_off("web-2", at="10m")]
     run = simulate(site(**WINDOW), faults=faults, **TWO)
