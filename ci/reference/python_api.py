@@ -20,7 +20,13 @@ def python_api(page: str) -> str:
     workflows = import_module("workflows")
     guards = import_module("guards")
     of_workflows = _public(
-        workflows, "Site.load", "Site.with_hooks", "Fault.never_boots", "Fault.power_off", "Fault.failing_check"
+        workflows,
+        "Site.load",
+        "Site.with_hooks",
+        "Fault.never_boots",
+        "Fault.broken_daemon_set",
+        "Fault.power_off",
+        "Fault.failing_check",
     )
     of_workflows["Exported"] = import_module("workflows.exporter").Exported
     of_guards = _public(guards, "Cluster.connect", "Cluster.from_objects", "Cluster.machines", "Result.raise_if_failed")

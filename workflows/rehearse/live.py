@@ -5,13 +5,12 @@ It changes nothing and reads no Secret.
 
 from datetime import timedelta
 
-from guards.kube.capi.drains import drain_timeout
-
 from guards.core.model import Pool as LivePool
 from guards.core.model import Snapshot
 from guards.core.rollout.tracking.timings import pace
 from guards.kube.access import MACHINE_DEPLOYMENT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import applied_values, config_maps_in
+from guards.kube.capi.drains import drain_timeout
 from guards.kube.capi.listings import served_at
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound, NotServed

@@ -3,9 +3,12 @@
 from dataclasses import dataclass
 from datetime import timedelta
 
+from guards.parameters import Parameters
+from guards.probes.context import Tools
 from guards.shared.check_specs import Check, PrometheusCheck
 from guards.shared.hooks import Phase
 from guards.simulator.simulation import Simulation
+from guards.workloads.monitor import Sessions, sessions_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +41,10 @@ class Surroundings:
     def why_failing(self, check: Check) -> str:
         """Return what a failing check sees, or "" if it passes."""
         return self.world.volume.degradation if self.world.volume else ""
+
+    def workload_sessions(self, parameters: Parameters) -> Sessions:
+        """Return the access to the workload cluster. A rehearsal has no Secrets, so it is not connected."""
+        return sessions_of(parameters, Tools().secrets)
 
     def last_change(self) -> float:
         """Return the simulated second of the latest planned change, before which no hold counts as endless."""

@@ -8,9 +8,6 @@ from datetime import timedelta
 from functools import partial
 from typing import Self
 
-from guards.checks.monitor import Monitor
-from guards.checks.outcome import Outcome, State
-from guards.core.readings import INTERVAL
 from guards.core.verdict import Decision, Result, Wait
 from guards.exits import Exit
 from guards.kube.argo.suspensions import node_for
@@ -19,15 +16,15 @@ from guards.kube.ports import Object
 from guards.parameters import SCOPES, Parameters
 from guards.shared import sentences
 from guards.shared.canary import parse_canary
-from guards.shared.check_specs import Check, decode
+from guards.shared.check_specs import decode
 from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import CONCLUDE
 from guards.shared.suspension import APPROVAL, CONTINUE, INDEFINITE, RELEASED, SUSPEND, WAIT, WAITING
 from guards.simulator.stored import Stored
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
-from guards.workloads.monitor import WorkloadMonitor, sessions_of
 from workflows.rehearse.journals import Outputs, Transcript
+from workflows.rehearse.monitors import start_checks, start_workload_reads
 from workflows.rehearse.rehearsal import Line
 from workflows.rehearse.rounds import Process, Rounds, node_parameters
 from workflows.rehearse.surroundings import Surroundings
@@ -137,15 +134,11 @@ class Workflow(Rounds):
         """Run one step with its own log and its own history of checks, as in a pod."""
         verb = pod["templateName"]
         self._journal = Transcript(self._journal.start, self.lines, verb)
-        evaluators = {check: partial(self._outcome, check) for check in decode(self.parameters.checks)}
-        monitor = Monitor(evaluators, self.cluster, self.cluster.resync)
-        self._evaluate(monitor, pod)
-        environment = Environment(self.cluster, self.cluster, self._journal, self._talos, readings=monitor.readings)
-        if self.parameters.compares_workloads:
-            sessions = sessions_of(self.parameters, environment.tools.secrets)
-            workloads = WorkloadMonitor(sessions, self.parameters, self.cluster, self.cluster.resync)
-            self._read_workloads(workloads, pod)
-            environment = replace(environment, workloads=workloads)
+        checks = start_checks(self._surroundings, self.parameters, pod)
+        workloads = start_workload_reads(self._surroundings, self.parameters, pod)
+        environment = Environment(
+            self.cluster, self.cluster, self._journal, self._talos, readings=checks.readings, workloads=workloads
+        )
         result = run_step(verb, environment, self.parameters)
         outputs = {"summary": result.sentence, "decision": str(result.decision or "")}
         if result.suspension:
@@ -155,22 +148,6 @@ class Workflow(Rounds):
         message = f"main: Error (exit code {int(result.exit)}): {result.sentence}" if result.exit else ""
         self._end(pod, result.exit == Exit.DONE, outputs=node_parameters(outputs), message=message)
         return result
-
-    def _evaluate(self, monitor: Monitor, pod: Object) -> None:
-        """Evaluate the checks for as long as the pod runs, as the monitor's threads do in a real pod."""
-        if monitor.evaluators and pod["phase"] == "Running":
-            for check in monitor.evaluators:
-                monitor.evaluate(check)
-            self.cluster.engine.after(INTERVAL.total_seconds(), partial(self._evaluate, monitor, pod))
-
-    def _read_workloads(self, monitor: WorkloadMonitor, pod: Object) -> None:
-        if pod["phase"] == "Running":
-            monitor.refresh()
-            self.cluster.engine.after(INTERVAL.total_seconds(), partial(self._read_workloads, monitor, pod))
-
-    def _outcome(self, check: Check) -> Outcome:
-        seen = self._surroundings.why_failing(check)
-        return Outcome(State.FAILING, seen) if seen else Outcome(State.PASSING, "simulated")
 
     def _wait(self, parent: Object, wait: Wait, resume_in: timedelta | None) -> Result | None:
         """Wait for a window or an approval. Return the result of the `wait` step, if that has ended the wait.

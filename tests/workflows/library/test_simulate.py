@@ -5,9 +5,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 import yaml
+from typer.testing import CliRunner
 
 import guards
 from workflows import Fault, RunError, evaluate_check, simulate
+from workflows.cli import app
 
 pytestmark = pytest.mark.thorough
 METAL = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
@@ -213,6 +215,40 @@ def test_executed_hook_without_its_secret_causes_a_warning(site, tmp_path):
     )
     with pytest.warns(UserWarning, match="without its Secrets"):
         assert simulate(site(hooks={"afterMachine": [{"name": "own", "python": "own.py:own"}]}), execute=["own"], **ONE)
+
+
+WORKLOADS = {"workloads": True, "localVolumes": True}
+
+
+@pytest.mark.parametrize(("changed", "first"), [(["web"], "web-1"), (None, "lab-cp-1")])
+def test_broken_daemon_set_costs_one_machine(site, changed, first):
+    faults = [Fault.broken_daemon_set()]
+    run = simulate(site(preconditions=WORKLOADS), faults=faults, pools={"web": 2}, changed=changed)
+    assert (run.outcome, run.replaced) == ("held", (first,)), run.log
+    assert "workload" in rules(run)
+    assert "DaemonSet simulated/node-driver" in run.message
+    assert "CrashLoopBackOff" in run.message
+
+
+@pytest.mark.parametrize("preconditions", [{}, WORKLOADS | {"waive": ["workload/simulated/node-driver"]}])
+def test_broken_daemon_set_that_nothing_compares_costs_every_machine(site, preconditions):
+    run = simulate(site(preconditions=preconditions), faults=[Fault.broken_daemon_set()], **TWO)
+    assert (run.outcome, run.replaced) == ("succeeded", ("web-1", "web-2"))
+
+
+def test_healthy_workloads_hold_nothing(site):
+    config = site(preconditions=WORKLOADS, hooks={"beforeMachine": [hook("a")]}, **APPROVAL)
+    run = simulate(config, pools={"web": 1})
+    assert run.succeeded, run.log
+    assert len(run.replaced) == 4
+    assert "the workloads of Node web-1 work again" in run.log
+    assert guards.wait_until_settled(run.moments[-1].cluster)
+
+
+def test_config_that_compares_workloads_can_be_rehearsed(site):
+    config = site({"workers": [{"name": "web", "replicas": 1}]}, preconditions=WORKLOADS)
+    result = CliRunner().invoke(app, ["rehearse", "--site", str(config), "--only", "web"])
+    assert result.exit_code == 0, result.output
 
 
 def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):

@@ -28,6 +28,7 @@ def left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
         "windows": parameters.windows and not parameters.enforce,
         "reuse of Node names": parameters.hooks,
         "trials and durations of hooks": parameters.hooks,
+        "workloads other than one DaemonSet": parameters.compares_workloads,
         "heartbeats": parameters.enforce,
     }
     names += [name for name, applies in configured.items() if applies]

@@ -13,6 +13,7 @@ from guards.simulator import faults
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 from guards.simulator.timing import NEVER
+from guards.simulator.workloads import DAEMON_SET, Workloads
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import checks_named, duration_of, require_known
 
@@ -25,7 +26,7 @@ class Fault:
     `after`, from the removal of that machine.
     """
 
-    _kind: Literal["never_boots", "power_off", "failing_check"]
+    _kind: Literal["never_boots", "power_off", "failing_check", "broken_daemon_set"]
     _target: str
     _at: timedelta = timedelta(0)
     _after: str | None = None
@@ -35,6 +36,11 @@ class Fault:
     def never_boots(cls, successor_of: str) -> "Fault":
         """The machine that replaces this one never boots."""
         return cls("never_boots", successor_of)
+
+    @classmethod
+    def broken_daemon_set(cls) -> "Fault":
+        """Every new Node is Ready, but the pod of the DaemonSet `simulated/node-driver` crashes on it."""
+        return cls("broken_daemon_set", DAEMON_SET)
 
     @classmethod
     def power_off(cls, machine: str, *, at: str | timedelta = "0s", after: str | None = None) -> "Fault":
@@ -62,6 +68,7 @@ class Injector:
         self._unused: list[Fault] = []
         self._survivors: list[MachineRecord] = []
         """The machines that had not been removed when the first host lost its power."""
+        self.workloads = Workloads(world)
         self.last_change = 0.0
         """The simulated second at which the last of the scheduled faults begins or ends."""
         for fault in wanted:
@@ -91,7 +98,7 @@ class Injector:
             raise RunError(f"a fault is {described(fault)}, expected one such as Fault.power_off(MACHINE)")
         if fault._kind == "failing_check":
             checks_named(fault._target, self._checks)
-        else:
+        elif fault._kind != "broken_daemon_set":
             require_known("machine", fault._target, self._machines)
         if fault._after is not None:
             require_known("machine", fault._after, self._machines)
@@ -99,6 +106,8 @@ class Injector:
     def _arm(self, fault: Fault) -> None:
         if fault._kind == "never_boots":
             self._world.once(partial(self._is_reused, fault._target, fault._target), partial(self._inject, fault))
+        elif fault._kind == "broken_daemon_set":
+            self._world.once(self.workloads.has_new_node, partial(self._inject, fault))
         elif fault._after:
             leaving = self._machines[fault._after]
             self._world.once(lambda: leaving.deleted is not None, partial(self._schedule, fault))
@@ -125,6 +134,8 @@ class Injector:
             until = math.inf if fault._lasting is None else self._world.engine.seconds + fault._lasting.total_seconds()
             for check in checks_named(fault._target, self._checks):
                 self._failing_until[check] = max(until, self._failing_until.get(check, until))
+        elif fault._kind == "broken_daemon_set":
+            self.workloads.crashes_on_new_nodes = True
         elif successor := self._on_host_of(fault._target):
             self._world.plan(successor.name, boot=NEVER)
             self._world.broken.add(successor.name)

@@ -3,19 +3,23 @@
 import os
 import warnings
 from collections.abc import Callable, Collection, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Literal
+from typing import Literal, cast
 
 from guards.core.verdict import Result
+from guards.kube.api.client import Client
 from guards.library.arguments import RunParameters
 from guards.library.results import public_findings
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check, decode
 from guards.shared.hooks import Phase
+from guards.shared.preconditions import WORKLOADS
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import PROVIDERS
 from guards.simulator.world import START
+from guards.workloads.monitor import Sessions
 from workflows.library.runs import RunError, public_errors, target_of
 from workflows.library.simulation import caveats
 from workflows.library.simulation.arguments import duration_of, instant_of, listed_cluster, names_in
@@ -127,6 +131,9 @@ class _TestSurroundings(Surroundings):
     def why_failing(self, check: Check) -> str:
         return "a simulated fault" if self.faults.fails(check) else ""
 
+    def workload_sessions(self, parameters: Parameters) -> Sessions:
+        return lambda: nullcontext(cast("Client", self.faults.workloads))  # the comparison only lists
+
     def last_change(self) -> float:
         return self.faults.last_change
 
@@ -148,7 +155,10 @@ def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[
     }
     if not site.remediation.enabled:
         values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
-    return {name: value for name, value in values.items() if name not in _LEFT_OUT}
+    simulated = {name: value for name, value in values.items() if name not in _LEFT_OUT}
+    if WORKLOADS in values.get("preconditions", "").split(","):
+        simulated["preconditions"] = WORKLOADS  # the only one for which the simulator has objects
+    return simulated
 
 
 def _warnings(workflow: Workflow, result: Result, surroundings: _TestSurroundings, configured: Parameters) -> list[str]:

@@ -1,0 +1,83 @@
+"""A simulated workload cluster: the Nodes of the machines, and one DaemonSet with a pod on each."""
+
+from collections.abc import Callable, Iterator
+from typing import TypeVar
+
+from guards.kube.access import Kind
+from guards.kube.ports import Object
+from guards.simulator.records import Node
+from guards.simulator.state import State
+
+T = TypeVar("T")
+
+NAMESPACE = "simulated"
+DAEMON_SET = "node-driver"
+_LABELS = {"app": DAEMON_SET}
+_POD_SPEC: Object = {"containers": [{"name": "driver", "image": "node-driver"}]}
+
+
+class Workloads:
+    """Answers the list requests of `preconditions.workloads`."""
+
+    def __init__(self, world: State) -> None:
+        self._world = world
+        self.crashes_on_new_nodes = False
+        """Whether the DaemonSet's pod never becomes Ready on a machine that has replaced another."""
+        self._old_machines = set(world.machines())
+
+    def has_new_node(self) -> bool:
+        return any(machine.serving and machine not in self._old_machines for machine in self._world.machines())
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
+        """List by kind and field selector. All pods have the same namespace and labels, so those are ignored."""
+        results = []
+        for item in self._objects():
+            fields = (f"metadata.name={item['metadata']['name']}", f"spec.nodeName={item['spec'].get('nodeName')}")
+            if item["kind"] == kind.name and kind.field_selector in ("", *fields):
+                results.append(read(item))
+        return results
+
+    def _objects(self) -> Iterator[Object]:
+        yield _daemon_set()
+        for machine in self._world.machines():
+            if machine.node is None or machine.node.removed:
+                continue
+            yield _node(machine.node)
+            yield _pod(machine.node, crashes=self.crashes_on_new_nodes and machine not in self._old_machines)
+
+
+def _daemon_set() -> Object:
+    template = {"metadata": {"labels": _LABELS}, "spec": _POD_SPEC}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": {"namespace": NAMESPACE, "name": DAEMON_SET},
+        "spec": {"selector": {"matchLabels": _LABELS}, "template": template},
+    }
+
+
+def _node(node: Node) -> Object:
+    metadata = {"name": node.name, "labels": {"kubernetes.io/hostname": node.name}}
+    return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}}
+
+
+def _pod(node: Node, *, crashes: bool) -> Object:
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": DAEMON_SET, "uid": DAEMON_SET, "controller": True}
+    is_ready = node.status == "True" and not crashes
+    state = {"waiting": {"reason": "CrashLoopBackOff"}} if crashes else {"running": {}}
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "namespace": NAMESPACE,
+            "name": f"{DAEMON_SET}-{node.name}",
+            "labels": _LABELS,
+            "ownerReferences": [owner],
+        },
+        "spec": _POD_SPEC | {"nodeName": node.name},
+        "status": {
+            "phase": "Running",
+            "conditions": [{"type": "Ready", "status": str(is_ready)}],
+            "containerStatuses": [{"name": "driver", "ready": is_ready, "state": state}],
+        },
+    }

@@ -1,0 +1,51 @@
+"""The background reads of a simulated step. Events of the simulator take the place of a pod's threads."""
+
+from collections.abc import Callable
+from functools import partial
+
+from guards.checks.monitor import Monitor
+from guards.checks.outcome import Outcome, State
+from guards.core.readings import INTERVAL
+from guards.kube.ports import Object
+from guards.parameters import Parameters
+from guards.shared.check_specs import Check, decode
+from guards.simulator.simulation import Simulation
+from guards.workloads.monitor import WorkloadMonitor
+from workflows.rehearse.surroundings import Surroundings
+
+
+def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object) -> Monitor:
+    world = surroundings.world
+    evaluators = {check: partial(_outcome, surroundings, check) for check in decode(parameters.checks)}
+    monitor = Monitor(evaluators, world, world.resync)
+
+    def evaluate_all() -> None:
+        for check in evaluators:
+            monitor.evaluate(check)
+
+    if evaluators:
+        _repeat(world, pod, evaluate_all)
+    return monitor
+
+
+def start_workload_reads(surroundings: Surroundings, parameters: Parameters, pod: Object) -> WorkloadMonitor | None:
+    if not parameters.compares_workloads:
+        return None
+    world = surroundings.world
+    monitor = WorkloadMonitor(surroundings.workload_sessions(parameters), parameters, world, world.resync)
+    _repeat(world, pod, monitor.refresh)
+    return monitor
+
+
+def _outcome(surroundings: Surroundings, check: Check) -> Outcome:
+    failure = surroundings.why_failing(check)
+    if failure:
+        return Outcome(State.FAILING, failure)
+    return Outcome(State.PASSING, "simulated")
+
+
+def _repeat(world: Simulation, pod: Object, action: Callable[[], None]) -> None:
+    """Call the action now, and then at intervals for as long as the pod runs."""
+    if pod["phase"] == "Running":
+        action()
+        world.engine.after(INTERVAL.total_seconds(), partial(_repeat, world, pod, action))
