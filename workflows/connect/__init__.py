@@ -2,5 +2,6 @@
 
 `accounts` derives the ServiceAccounts and their rights from the config file, and `admin` tells which rights amount to
 admin. `objects` and `kubeconfigs` decide what to write to the workload and the management cluster. `workload` finds the
-operator's access, `connection` does the writes, and `detect` looks for storage systems.
+operator's access, `connection` does the writes, and `proof` tries the new accounts.
+`detect` looks for storage systems.
 """

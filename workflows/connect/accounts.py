@@ -39,21 +39,39 @@ class Account:
 
 def accounts_of(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     """Return the read-only account, then one for each storage system that is changed, and for each hook with rules."""
-    others: dict[str, list[Grant]] = {}
+    grants_by_secret: dict[str, list[Grant]] = {}
     for entry in entries_of(site, cluster):
-        others.setdefault(storage_secret(entry.kind), []).extend(profile_of(entry).changes)
-    hooks = hooks_parameter(site, cluster) if site.enforces(cluster) else ""
+        grants_by_secret.setdefault(storage_secret(entry.kind), []).extend(profile_of(entry).changes)
+    if site.enforces(cluster):
+        grants_by_secret |= _hook_grants(site, cluster)
+
+    accounts = [Account(READER, KUBECONFIGS, _distinct(_reader_grants(site, cluster)))]
+    for secret, grants in grants_by_secret.items():
+        if grants:
+            accounts.append(Account(name=secret, secret=secret, grants=_distinct(grants)))
+    return tuple(accounts)
+
+
+def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[Grant]]:
+    """Return the rights of each hook that runs for this cluster, by the name of its Secret."""
+    parameter = hooks_parameter(site, cluster)
+    grants_by_secret = {}
     for phase in Phase:
-        names = hooks_of(hooks, phase, parse_hooks(hooks))
-        for hook in (each for each in site.hooks_in(phase) if each.name in names):
-            others[secret_of(phase, hook)] = [grant for rule in hook.workload_rules for grant in rule.grants()]
-    reader = Account(READER, KUBECONFIGS, _distinct(_reads(site, cluster)))
-    return reader, *(Account(name, name, _distinct(grants)) for name, grants in others.items() if grants)
+        names = hooks_of(parameter, phase, parse_hooks(parameter))
+        for hook in site.hooks_in(phase):
+            if hook.name not in names:
+                continue
+            grants: list[Grant] = []
+            for rule in hook.workload_rules:
+                grants += rule.grants()
+            grants_by_secret[secret_of(phase, hook)] = grants
+    return grants_by_secret
 
 
 def described(grant: Grant) -> str:
     """Return a rule in words, such as `list pods in rook-ceph`."""
-    resources = ", ".join(f"{each}.{grant.group}" if grant.group else each for each in grant.resources)
+    suffix = f".{grant.group}" if grant.group else ""
+    resources = ", ".join(resource + suffix for resource in grant.resources)
     names = f" named {', '.join(grant.names)}" if grant.names else ""
     return f"{', '.join(grant.verbs)} {resources}{names} in {grant.namespace or 'the whole cluster'}"
 
@@ -62,25 +80,35 @@ def _distinct(grants: Iterable[Grant]) -> tuple[Grant, ...]:
     return tuple(dict.fromkeys(grants))
 
 
-def _reads(site: Site, cluster: Cluster) -> Iterator[Grant]:
+def _reader_grants(site: Site, cluster: Cluster) -> Iterator[Grant]:
     """Yield the rights of the read-only account. Whatever names another Secret brings its own account."""
     yield from HEARTBEATS
     for check in checks_of(site, cluster):
         if isinstance(check.source, ObjectCheck) and check.source.secret == KUBECONFIGS:
-            yield from _of_check(check.source)
+            yield from _check_grants(check.source)
     for entry in entries_of(site, cluster):
         profile = profile_of(entry)
-        yield from (*profile.reads, *(STEP_READS if profile.steps else ()))
+        yield from profile.reads
+        if profile.steps:
+            yield from STEP_READS
     if site.enforces(cluster):
         budgets = site.preconditions.disruption_budgets
-        yield from DISRUPTION_BUDGETS if budgets and budgets.secret == KUBECONFIGS else ()
-        yield from (*EXTERNAL_CEPHS, *LOCAL_VOLUMES) if site.preconditions.local_volumes else ()
-        yield from STORAGE_SYSTEMS if site.preconditions.all_volumes else ()
-        yield from WORKLOADS if site.preconditions.workloads else ()
+        if budgets and budgets.secret == KUBECONFIGS:
+            yield from DISRUPTION_BUDGETS
+        if site.preconditions.local_volumes:
+            yield from (*EXTERNAL_CEPHS, *LOCAL_VOLUMES)
+        if site.preconditions.all_volumes:
+            yield from STORAGE_SYSTEMS
+        if site.preconditions.workloads:
+            yield from WORKLOADS
 
 
-def _of_check(check: ObjectCheck) -> Iterator[Grant]:
-    verb, names = ("get", (check.name,)) if check.name else ("list", ())
-    yield Grant(check.api_version.rpartition("/")[0], (check.resource,), (verb,), check.namespace, names)
+def _check_grants(check: ObjectCheck) -> Iterator[Grant]:
+    group = check.api_version.rpartition("/")[0]
+    if check.name:
+        yield Grant(group, (check.resource,), ("get",), check.namespace, (check.name,))
+    else:
+        yield Grant(group, (check.resource,), ("list",), check.namespace)
+    # A misspelled namespace also gives an empty list, so the check verifies that it exists.
     if check.allow_empty and check.namespace:
         yield Grant("", ("namespaces",), ("get",), check.namespace, (check.namespace,))

@@ -38,10 +38,17 @@ def why_admin(grant: Grant) -> str:
 
 def _reasons(grant: Grant) -> Iterator[str]:
     writes = set(grant.verbs) - _READS
-    changes = writes - _REMOVES
-    tables = _BY_ANY_VERB | (_BY_ANY_WRITE if writes else {}) | (_BY_CREATE_OR_UPDATE if changes else {})
-    if changes and grant.namespace in ("", "kube-system"):
-        tables["it can reconfigure the cluster's own components"] = "/configmaps"
-    for reason, patterns in tables.items():
-        if any(fnmatchcase(f"{grant.group}/{each}", one) for each in grant.resources for one in patterns.split()):
+    patterns_by_reason = dict(_BY_ANY_VERB)
+    if writes:
+        patterns_by_reason |= _BY_ANY_WRITE
+    if writes - _REMOVES:
+        patterns_by_reason |= _BY_CREATE_OR_UPDATE
+        if grant.namespace in ("", "kube-system"):
+            patterns_by_reason["it can reconfigure the cluster's own components"] = "/configmaps"
+    for reason, patterns in patterns_by_reason.items():
+        if any(_covers(grant, pattern) for pattern in patterns.split()):
             yield reason
+
+
+def _covers(grant: Grant, pattern: str) -> bool:
+    return any(fnmatchcase(f"{grant.group}/{resource}", pattern) for resource in grant.resources)

@@ -74,9 +74,12 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
 
     if print_only and (undo or store_only):
         raise Problem(Exit.USAGE, "--print changes nothing. Next: pass it without --undo and --store-only")
-    of, given = load_site(site or SITE), {"clusterName": cluster, "clusterNamespace": cluster_namespace}
-    request = Request.of(of, resolve(of, namespace, {key: each for key, each in given.items() if each}), undo=undo)
-    request = replace(request, may_lack_hooks=was_exported_by_a_program((site or SITE).parent))
+    path = site or SITE
+    config = load_site(path)
+    selection = {"clusterName": cluster, "clusterNamespace": cluster_namespace}
+    target = resolve(config, namespace, {name: value for name, value in selection.items() if value})
+    request = Request.of(config, target, undo=undo)
+    request = replace(request, may_lack_hooks=was_exported_by_a_program(path.parent))
     if print_only:
         warn(
             no_effect(
@@ -86,35 +89,42 @@ def connect(  # noqa: PLR0913 - a parameter is a flag
                 server=server,
             )
         )
-        _print(request.accounts, output)
+        _print_manifests(request.accounts, output)
         return
     access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
     with management_cluster(kubeconfig, context) as client:
-        result = request.run(client, access, server, store_only=store_only, agree=partial(_agree, yes=yes), tell=say)
+        result = request.run(
+            client, access, server, store_only=store_only, agree=partial(_confirm_warnings, yes=yes), tell=say
+        )
     names = "\n".join(account.name for account in request.accounts)
-    emit(result, output, table="\n".join(_lines(result)), name=names)
+    emit(result, output, table="\n".join(_table_lines(result)), name=names)
 
 
-def _agree(warnings: list[str], *, yes: bool) -> None:
-    for each in warnings:
-        say(f"warning: {each}")
+def _confirm_warnings(warnings: list[str], *, yes: bool) -> None:
+    for warning in warnings:
+        say(f"warning: {warning}")
     confirm(yes=yes)
 
 
-def _print(accounts: tuple["Account", ...], output: Output) -> None:
+def _print_manifests(accounts: tuple["Account", ...], output: Output) -> None:
     from workflows.connect import objects
     from workflows.yamls import plain as yamls
 
-    for each in objects.admin_warnings(accounts, {}):
-        say(f"warning: {each}")
-    found = objects.objects_of(accounts)
-    names = "\n".join(objects.named(objects.place(each)) for each in found)
-    listed = {"apiVersion": "v1", "kind": "List", "items": found}
-    emit(listed, output, table=yamls.dump_all(found).rstrip("\n"), name=names, verbatim=True)
+    for warning in objects.admin_warnings(accounts, {}):
+        say(f"warning: {warning}")
+    manifests = objects.objects_of(accounts)
+    names = "\n".join(str(objects.place(manifest)) for manifest in manifests)
+    document = {"apiVersion": "v1", "kind": "List", "items": manifests}
+    emit(document, output, table=yamls.dump_all(manifests).rstrip("\n"), name=names, verbatim=True)
     say("Next: apply this to the workload cluster, then run the same command with --store-only instead of --print")
 
 
-def _lines(result: dict[str, Any]) -> list[str]:
-    lines = [line for each in result["accounts"] for line in (each["name"], *(f"  {one}" for one in each["rights"]))]
+def _table_lines(result: dict[str, Any]) -> list[str]:
+    lines = []
+    for account in result["accounts"]:
+        lines.append(account["name"])
+        lines += [f"  {right}" for right in account["rights"]]
     state = f"connected at {result['server']}" if result["connected"] else "not connected"
-    return [*lines, f"{result['cluster']} is {state}{'' if result['changes'] else '; nothing was changed'}"]
+    if not result["changes"]:
+        state += "; nothing was changed"
+    return [*lines, f"{result['cluster']} is {state}"]

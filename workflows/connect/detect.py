@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from guards.core.wording import few
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotServed
@@ -16,7 +17,7 @@ SERVICE = Kind("Service", "", "services", ("v1",))
 CHOICE = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
 )
-SHOWN = 5
+MAX_CLAIMS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,27 +32,27 @@ class Detected:
 
     def notes(self, *, held: bool) -> Iterator[str]:
         """Yield what to tell the user. `held` is whether `preconditions.localVolumes` applies."""
-        for each in self.systems:
-            tested = f" ({tested.rstrip('.')})" if (tested := profile_of(each).tested) else ""
+        for entry in self.systems:
+            tested = profile_of(entry).tested
+            caveat = f" ({tested.rstrip('.')})" if tested else ""
             yield (
-                f"{each.kind} is in use, but has no `storage` entry{tested}. Next: add this one to the cluster, choose "
-                f"{CHOICE}, and run `connect`\n  {proposal(each)}"
+                f"{entry.kind} is in use, but has no `storage` entry{caveat}. Next: add this one to the cluster, "
+                f"choose {CHOICE}, and run `connect`\n  {proposal(entry)}"
             )
         for question in self.questions:
             yield "\n  ".join((f"{question.text}. Next, one of:", *(answer.text for answer in question.answers)))
         if self.claims:
             yield local_claims_note(self.claims, held=held)
-        yield from (f"its storage could not be detected: {each}" for each in self.unread)
+        for error in self.unread:
+            yield f"its storage could not be detected: {error}"
 
 
 def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
-    more = f" and {len(claims) - SHOWN} more" if len(claims) > SHOWN else ""
-    effect = (
-        "Runs hold their machines until you move the data or waive each claim"
-        if held
-        else "A replacement may erase them. Next: set preconditions.localVolumes: true"
-    )
-    return f"these claims have node-local volumes: {', '.join(claims[:SHOWN])}{more}. {effect}"
+    if held:
+        effect = "Runs hold their machines until you move the data or waive each claim"
+    else:
+        effect = "A replacement may erase them. Next: set preconditions.localVolumes: true"
+    return f"these claims have node-local volumes: {few(claims, MAX_CLAIMS)}. {effect}"
 
 
 def proposal(entry: Entry) -> str:
@@ -67,7 +68,7 @@ def detect(client: Client, policy: Policy = OF_A_NEW_CONFIG, pools: Collection[s
     unread = []
     for kind in SIGNS:
         try:
-            proposed += _proposed(kind, _namespaces(client, kind), policy.entries)
+            proposed += _missing_entries(kind, _namespaces_in_use(client, kind), policy.entries)
         except KubeError as error:
             unread.append(str(error))
     try:
@@ -77,16 +78,19 @@ def detect(client: Client, policy: Policy = OF_A_NEW_CONFIG, pools: Collection[s
     return Detected(tuple(proposed), volumes.claims, tuple(unread), volumes.questions)
 
 
-def _proposed(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:
+def _missing_entries(kind: StorageKind, in_use: set[str], configured: Collection[Entry]) -> list[Entry]:
     """Return the entries that a system lacks. An empty namespace stands for all."""
-    covered = {each.namespace for each in configured if each.kind is kind}
-    left = set() if "" in covered else in_use - covered
-    if left and not covered and not NAMESPACES[kind]:
-        left = {""}
-    return [Entry(kind, Disks.WIPED, each) for each in sorted(left)]
+    covered = {entry.namespace for entry in configured if entry.kind is kind}
+    if "" in covered:
+        return []
+    uncovered = in_use - covered
+    # A system without a default namespace, such as CloudNativePG, gets one entry for all namespaces.
+    if uncovered and not covered and not NAMESPACES[kind]:
+        uncovered = {""}
+    return [Entry(kind, Disks.WIPED, namespace) for namespace in sorted(uncovered)]
 
 
-def _namespaces(client: Client, kind: StorageKind) -> set[str]:
+def _namespaces_in_use(client: Client, kind: StorageKind) -> set[str]:
     try:
         if kind is StorageKind.LINSTOR:
             return _linstor_namespaces(client)
@@ -99,6 +103,6 @@ def _linstor_namespaces(client: Client) -> set[str]:
     """Satellites have no namespace, so this finds the controller's Service."""
     if not client.list(SIGNS[StorageKind.LINSTOR], "", "", lambda _: None):
         return set()
-    found = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", namespace_with_data)
+    namespaces = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", namespace_with_data)
     # An external controller has no Service. The entry then holds every machine, which is safer than no entry.
-    return set(found) or {NAMESPACES[StorageKind.LINSTOR]}
+    return set(namespaces) or {NAMESPACES[StorageKind.LINSTOR]}

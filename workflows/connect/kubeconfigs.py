@@ -51,10 +51,6 @@ class Store:
     def key(self) -> str:
         return talosconfig_key(self.namespace, self.cluster)
 
-    @property
-    def is_connected(self) -> bool:
-        return connected_key(self.namespace, self.cluster) in self._data(KUBECONFIGS)
-
     def kubeconfig(self, secret: str) -> bytes:
         return base64.b64decode(self._data(secret).get(self.key) or "")
 
@@ -66,7 +62,7 @@ class Store:
     def warnings(self, wanted: Iterable[str]) -> Iterator[str]:
         """Yield what the operator must agree to before kubeconfigs are stored in these Secrets."""
         for name in wanted:
-            if self._holds_ours(name):
+            if self._has_our_kubeconfig(name):
                 continue
             if self.kubeconfig(name):
                 yield f"key {self.key} of Secret {self.home}/{name} was not written by connect, and will be replaced"
@@ -81,24 +77,30 @@ class Store:
         """
         mark = connected_key(self.namespace, self.cluster)
         for name in dict.fromkeys((*wanted, *self.secrets)):
-            dropped = (mark, self.key) if self._holds_ours(name) else (mark,)
+            dropped = (mark, self.key) if self._has_our_kubeconfig(name) else (mark,)
             data = {key: value for key, value in self._data(name).items() if key not in dropped}
             if name in wanted:
-                own = {self.key: wanted[name]} | ({mark: (server or "true").encode()} if name == KUBECONFIGS else {})
-                data |= {key: base64.b64encode(value).decode() for key, value in own.items()}
+                data[self.key] = _encode(wanted[name])
+                if name == KUBECONFIGS:
+                    data[mark] = _encode((server or "true").encode())
             if data != self._data(name):
                 yield self._write(name, data)
 
     def _write(self, name: str, data: Object) -> Write:
-        if (found := self.secrets.get(name)) is None:
+        secret = self.secrets.get(name)
+        if secret is None:
             new = manifest("v1", "Secret", metadata(name, self.home), data=data)
             return Write("create", labelled(new, {STORE: "true", MANAGED_BY: CONNECT}))
-        if not data and is_ours(found):
-            return Write("delete", found)
-        return Write("update", labelled(found | {"data": data}, {STORE: "true"}))
+        if not data and is_ours(secret):
+            return Write("delete", secret)
+        return Write("update", labelled(secret | {"data": data}, {STORE: "true"}))
 
     def _data(self, secret: str) -> Object:
         return mapping(self.secrets.get(secret, {}), "data")
 
-    def _holds_ours(self, secret: str) -> bool:
+    def _has_our_kubeconfig(self, secret: str) -> bool:
         return self.kubeconfig(secret).startswith(_FIRST_LINE)
+
+
+def _encode(value: bytes) -> str:
+    return base64.b64encode(value).decode()

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from guards.kube.access import SECRET, Kind
 from guards.kube.fields import items, label
@@ -24,11 +24,20 @@ KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *ROLES)}
 
 WORKLOAD = f"{MARK}workload-access"
 """The label of every object of the accounts, also of those that a GitOps tool applies."""
-MANAGED_BY, CONNECT = "app.kubernetes.io/managed-by", "capi-rollout-connect"
-"""The label of the objects that `connect` created. It changes and deletes no others."""
+MANAGED_BY = "app.kubernetes.io/managed-by"
+CONNECT = "capi-rollout-connect"
+"""The value of MANAGED_BY on the objects that `connect` created. It changes and deletes no others."""
 
-Place = tuple[str, str, str]
-"""The kind, namespace and name of an object."""
+
+class Place(NamedTuple):
+    """What identifies an object in a cluster."""
+
+    kind: str
+    namespace: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,16 +46,11 @@ class Write:
     body: Object = field(repr=False)
 
     def __str__(self) -> str:
-        return f"{self.verb} {named(place(self.body))}"
+        return f"{self.verb} {place(self.body)}"
 
 
 def place(item: Object) -> Place:
-    return item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"]
-
-
-def named(where: Place) -> str:
-    kind, namespace, name = where
-    return f"{kind} {namespace}/{name}" if namespace else f"{kind} {name}"
+    return Place(item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"])
 
 
 def is_ours(item: Object) -> bool:
@@ -54,16 +58,20 @@ def is_ours(item: Object) -> bool:
 
 
 def labelled(item: Object, labels: Mapping[str, str]) -> Object:
-    head = item["metadata"]
-    return item | {"metadata": head | {"labels": {**(head.get("labels") or {}), **labels}}}
+    """Return a copy of the object that also has these labels."""
+    existing = item["metadata"].get("labels") or {}
+    return item | {"metadata": item["metadata"] | {"labels": {**existing, **labels}}}
 
 
 def objects_of(accounts: Iterable[Account]) -> list[Object]:
     """Return the objects of the accounts. Their Secrets are empty: Kubernetes fills in the tokens."""
-    return [labelled(each, {WORKLOAD: "true"}) for account in accounts for each in _of_account(account)]
+    manifests = []
+    for account in accounts:
+        manifests += [labelled(item, {WORKLOAD: "true"}) for item in _account_objects(account)]
+    return manifests
 
 
-def _of_account(account: Account) -> Iterator[Object]:
+def _account_objects(account: Account) -> Iterator[Object]:
     name = account.name
     yield manifest("v1", "ServiceAccount", metadata(name, HOME), automountServiceAccountToken=False)
     token = metadata(name, HOME, annotations={"kubernetes.io/service-account.name": name})
@@ -87,38 +95,54 @@ def _role_kind(namespace: str) -> str:
 
 def _rule(grant: Grant) -> Object:
     rule = {"apiGroups": [grant.group], "resources": list(grant.resources), "verbs": list(grant.verbs)}
-    return rule | ({"resourceNames": list(grant.names)} if grant.names else {})
+    if grant.names:
+        rule["resourceNames"] = list(grant.names)
+    return rule
 
 
 def foreign(wanted: Iterable[Object], live: Mapping[Place, Object]) -> list[Place]:
     """Return the wanted objects that exist, but that `connect` did not create."""
-    return [where for where in map(place, wanted) if where in live and not is_ours(live[where])]
+    return [key for key in map(place, wanted) if key in live and not is_ours(live[key])]
 
 
 def additions(wanted: Iterable[Object], live: Mapping[Place, Object]) -> Iterator[Write]:
     """Yield the writes that make the wanted objects exist as they are. None of them may be foreign."""
-    for each in (labelled(each, {MANAGED_BY: CONNECT}) for each in wanted):
-        content = {key: value for key, value in each.items() if key != "metadata"}
-        if (found := live.get(place(each))) is None:
-            yield Write("create", each)
-        elif found.get("roleRef") != each.get("roleRef") or "aggregationRule" in found:  # no update corrects these
-            yield from (Write("delete", found), Write("create", each))
-        elif (changed := labelled(found | content, each["metadata"]["labels"])) != found:
-            yield Write("update", changed)
+    for item in wanted:
+        desired = labelled(item, {MANAGED_BY: CONNECT})
+        current = live.get(place(desired))
+        if current is None:
+            yield Write("create", desired)
+        elif current.get("roleRef") != desired.get("roleRef") or "aggregationRule" in current:
+            # A roleRef is immutable, and Kubernetes overwrites the rules of an aggregated role.
+            yield Write("delete", current)
+            yield Write("create", desired)
+        else:
+            content = {key: value for key, value in desired.items() if key != "metadata"}
+            updated = labelled(current | content, desired["metadata"]["labels"])
+            if updated != current:
+                yield Write("update", updated)
 
 
 def removals(wanted: Iterable[Object], live: Mapping[Place, Object]) -> list[Write]:
     """Return the deletions of what `connect` created and is no longer wanted, bindings first."""
-    kept, order = set(map(place, wanted)), list(KINDS)
-    left = [where for where, item in live.items() if where not in kept and is_ours(item)]
-    return [Write("delete", live[where]) for where in sorted(left, key=lambda each: -order.index(each[0]))]
+    kept = set(map(place, wanted))
+    obsolete = [key for key, item in live.items() if key not in kept and is_ours(item)]
+    creation_order = list(KINDS)
+    obsolete.sort(key=lambda key: creation_order.index(key.kind), reverse=True)
+    return [Write("delete", live[key]) for key in obsolete]
 
 
 def admin_warnings(accounts: Iterable[Account], live: Mapping[Place, Object]) -> Iterator[str]:
     """Yield a warning for each rule that amounts to admin and that its account does not hold yet."""
     for account in accounts:
         for grant in account.grants:
-            kind = _role_kind(grant.namespace)
-            role, binding = (live.get((each, grant.namespace, account.name), {}) for each in (kind, f"{kind}Binding"))
-            if (why := why_admin(grant)) and not (binding and _rule(grant) in items(role, "rules")):
-                yield f"{account.name} may {described(grant)}. That amounts to admin: {why}"
+            reason = why_admin(grant)
+            if reason and not _is_granted(account, grant, live):
+                yield f"{account.name} may {described(grant)}. That amounts to admin: {reason}"
+
+
+def _is_granted(account: Account, grant: Grant, live: Mapping[Place, Object]) -> bool:
+    kind = _role_kind(grant.namespace)
+    role = live.get(Place(kind, grant.namespace, account.name), {})
+    is_bound = Place(f"{kind}Binding", grant.namespace, account.name) in live
+    return is_bound and _rule(grant) in items(role, "rules")

@@ -34,6 +34,8 @@ def workload_access(
 
 @dataclass(frozen=True, slots=True)
 class Request:
+    """Which cluster to connect or disconnect."""
+
     site: Site
     home: str
     """The namespace of the runs."""
@@ -47,7 +49,7 @@ class Request:
     @classmethod
     def of(cls, site: Site, target: Target, *, undo: bool) -> "Request":
         place = target.parameters.cluster_namespace, target.parameters.cluster_name
-        listed = next((each for each in site.clusters if (each.namespace, each.name) == place), None)
+        listed = next((cluster for cluster in site.clusters if (cluster.namespace, cluster.name) == place), None)
         if listed is None and not undo:
             cause = target.warning or f"{'/'.join(place)} is not in the config file"
             raise Problem(Exit.USAGE, f"{cause.rstrip('?')}. Next: add it to `clusters`, or name another cluster")
@@ -61,8 +63,8 @@ class Request:
         """Return the notes on storage in the workload cluster that the config file does not cover."""
         if self.cluster is None or not self.site.enforces(self.cluster):
             return []
-        found = detect(workload, policy_of(self.site, self.cluster), pools_of(self.cluster))
-        return list(found.notes(held=self.site.preconditions.local_volumes))
+        detected = detect(workload, policy_of(self.site, self.cluster), pools_of(self.cluster))
+        return list(detected.notes(held=self.site.preconditions.local_volumes))
 
     def run(  # noqa: PLR0913 - the flags of the command
         self,
@@ -88,17 +90,24 @@ class Request:
         for note in notes:
             tell(f"{workload}: {note}")
         accounts = [
-            {"name": each.name, "secret": each.secret, "rights": list(map(described, each.grants))}
-            for each in self.accounts
+            {"name": account.name, "secret": account.secret, "rights": list(map(described, account.grants))}
+            for account in self.accounts
         ]
-        state = {"cluster": str(workload), "connected": bool(accounts), "server": server if accounts else ""}
-        return state | {"accounts": accounts, "changes": connector.changes, "notes": notes}
+        return {
+            "cluster": str(workload),
+            "connected": bool(accounts),
+            "server": server if accounts else "",
+            "accounts": accounts,
+            "changes": connector.changes,
+            "notes": notes,
+        }
 
     @staticmethod
     def _undo(connector: Connector, access: tuple[str | None, str | None], *, store_only: bool) -> None:
         if store_only:
             connector.undo(None)
             return
+        # Only a failure to reach the cluster gets the hint, and not one of the deletions.
         with ExitStack() as stack:
             try:
                 client = stack.enter_context(connector.workload.opened(*access))

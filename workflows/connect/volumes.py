@@ -21,9 +21,12 @@ _PARAMETERS = ("preconditions", "allVolumes", "storage", "volumes", "checks", "w
 
 @dataclass(frozen=True, slots=True)
 class Unanswered:
+    """Volumes that the config file does not account for, and the lines that would."""
+
     text: str
     answers: tuple[Remedy, ...]
     holds: bool
+    """Whether runs wait until the config file has an answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +37,7 @@ class Survey:
 
 
 def policy_of(site: Site, cluster: Cluster) -> Policy:
-    """It is read from the exported parameters, so that it cannot differ from that of a run."""
+    """Return the cluster's volume policy. It comes from the exported parameters, so that it equals that of a run."""
     values = {name: value for name, value in site.own_parameters(cluster).items() if name in _PARAMETERS}
     return Policy.of(read_parameters({"clusterName": cluster.name} | values))
 
@@ -50,7 +53,9 @@ def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
     inventory = read_inventory(workload, policy)
     result = inventory.unguarded(policy)
     if result.local and policy.entries:  # only then is it worth asking the storage systems
-        covered = frozenset[str]().union(*(copies_of(entry, workload).covered for entry in policy.entries))
+        covered: frozenset[str] = frozenset()
+        for entry in policy.entries:
+            covered |= copies_of(entry, workload).covered
         result = inventory.unguarded(policy, covered)
     questions = []
     for question in result.questions:

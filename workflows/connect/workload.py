@@ -6,6 +6,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 from guards.checks.credentials import from_kubeconfig
 from guards.checks.outcome import Unusable
@@ -26,7 +27,15 @@ from workflows.terminal.problem import Problem
 
 LIMITS = Limits(connect=3, total=15, tries=1)
 """A workload cluster is often out of reach of the operator's machine, so a request gives up soon."""
-NAME_IT = "pass --workload-context NAME or --workload-kubeconfig FILE"
+ACCESS_HINT = "pass --workload-context NAME or --workload-kubeconfig FILE"
+
+
+class _Identity(NamedTuple):
+    """What a Machine and its Node have in common. Node names and provider IDs alone recur among clusters."""
+
+    machine: str
+    node: str
+    provider_id: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +52,13 @@ class Workload:
     def endpoint(self) -> str:
         """Return the URL of the Cluster's `controlPlaneEndpoint`, which the Cluster API controllers use too."""
         cluster = self.management.get(CLUSTER, self.namespace, self.name)
-        host, port = text(cluster, "spec", "controlPlaneEndpoint", "host"), ("spec", "controlPlaneEndpoint", "port")
+        host = text(cluster, "spec", "controlPlaneEndpoint", "host")
         if not host:
             raise Problem(Exit.REFUSED, f"Cluster {self} has no controlPlaneEndpoint. Next: pass --server URL")
-        return f"https://{f'[{host}]' if ':' in host and '[' not in host else host}:{whole(cluster, *port) or 6443}"
+        if ":" in host and "[" not in host:  # a bare IPv6 address
+            host = f"[{host}]"
+        port = whole(cluster, "spec", "controlPlaneEndpoint", "port") or 6443
+        return f"https://{host}:{port}"
 
     @contextmanager
     def opened(self, kubeconfig: str | None = None, context: str | None = None) -> Iterator[Client]:
@@ -56,13 +68,13 @@ class Workload:
         and otherwise Cluster API's kubeconfig.
         """
         labels = f"{CLUSTER_LABEL}={self.name}"
-        machines = set(self.management.list(MACHINE, self.namespace, labels, _machine_identity)) - {None}
+        machines = set(filter(None, self.management.list(MACHINE, self.namespace, labels, _machine_identity)))
         if not machines:
             get = f"kubectl -n {self.namespace} get {MACHINES} -l {labels}"
             raise Problem(Exit.REFUSED, f"Cluster {self} has no Machine with a Node. Next: {get}")
         with ExitStack() as stack:
             if kubeconfig or context:
-                client = stack.enter_context(closing(Client(_named(kubeconfig, context), LIMITS)))
+                client = stack.enter_context(closing(Client(_connection_from_flags(kubeconfig, context), LIMITS)))
             elif self._manages_itself(machines):
                 client = self.management
             else:
@@ -70,7 +82,7 @@ class Workload:
             self._require_identity(client, machines)
             yield client
 
-    def _manages_itself(self, machines: set[tuple[str, ...] | None]) -> bool:
+    def _manages_itself(self, machines: set[_Identity]) -> bool:
         with suppress(Forbidden):
             return not machines.isdisjoint(self.management.list(NODE, "", "", _node_identity))
         return False
@@ -79,19 +91,19 @@ class Workload:
         try:
             secret = self.management.get(SECRET, self.namespace, admin_secret(self.name))
         except (Forbidden, NotFound) as error:
-            raise Problem(error.exit, f"no access to cluster {self}: {error}. Next: {NAME_IT}") from error
+            raise Problem(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
         return base64.b64decode(text(secret, "data", "value"))
 
-    def _require_identity(self, client: Client, machines: set[tuple[str, ...] | None]) -> None:
+    def _require_identity(self, client: Client, machines: set[_Identity]) -> None:
         try:
             nodes = client.list(NODE, "", "", _node_identity)
         except KubeError as error:
-            raise Problem(error.exit, f"no access to cluster {self}: {error}. Next: {NAME_IT}") from error
+            raise Problem(error.exit, f"no access to cluster {self}: {error}. Next: {ACCESS_HINT}") from error
         if machines.isdisjoint(nodes):
             raise Problem(
                 Exit.REFUSED,
                 f"{client.connection.server} is not cluster {self}: none of its Nodes belongs to one of that Cluster's "
-                f"Machines. Next: {NAME_IT} with access to {self.name}",
+                f"Machines. Next: {ACCESS_HINT} with access to {self.name}",
             )
 
 
@@ -107,20 +119,23 @@ def client_of(kubeconfig: bytes, secret: str) -> Iterator[Client]:
             yield client
 
 
-def _named(kubeconfig: str | None, context: str | None) -> Connection:
+def _connection_from_flags(kubeconfig: str | None, context: str | None) -> Connection:
     try:
         return connect(kubeconfig, context)
     except NotConfigured as error:
+        # The error names the flags for the management cluster.
         message = str(error).replace("pass --", "pass --workload-").replace("--kubeconfig", "--workload-kubeconfig")
         raise Problem(Exit.USAGE, message) from error
 
 
-def _machine_identity(machine: Object) -> tuple[str, ...] | None:
-    """Return what a Machine and its Node have in common. Names of Nodes and provider IDs alone recur among clusters."""
-    node, provider = text(machine, "status", "nodeRef", "name"), text(machine, "spec", "providerID")
-    return (text(machine, "metadata", "name"), node, provider) if node and provider else None
+def _machine_identity(machine: Object) -> _Identity | None:
+    node = text(machine, "status", "nodeRef", "name")
+    provider_id = text(machine, "spec", "providerID")
+    if not node or not provider_id:
+        return None
+    return _Identity(text(machine, "metadata", "name"), node, provider_id)
 
 
-def _node_identity(node: Object) -> tuple[str, ...]:
+def _node_identity(node: Object) -> _Identity:
     machine = annotation(node, "cluster.x-k8s.io/machine") or ""
-    return machine, text(node, "metadata", "name"), text(node, "spec", "providerID")
+    return _Identity(machine, text(node, "metadata", "name"), text(node, "spec", "providerID"))

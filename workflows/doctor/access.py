@@ -40,40 +40,47 @@ class Access:
 
 
 def review(client: Client, site: Site) -> tuple[Access, ...]:
+    """Return the state of each configured cluster's accounts."""
+    secrets = secrets_in(client, site.argo.namespace)
     with ThreadPoolExecutor(AT_ONCE) as threads:
-        return tuple(threads.map(partial(_access, secrets_in(client, site.argo.namespace), site), site.clusters))
+        return tuple(threads.map(partial(_review_cluster, secrets, site), site.clusters))
 
 
 def unconnected(client: Client, site: Site) -> list[Cluster]:
     """Return the enforced clusters that are known to lack a kubeconfig which their runs need."""
-    secrets, clusters = secrets_in(client, site.argo.namespace), []
+    secrets = secrets_in(client, site.argo.namespace)
+    clusters = []
     for cluster in site.enforced:
         key = talosconfig_key(cluster.namespace, cluster.name)
         with suppress(KubeError):  # the check `connection` reports unreadable Secrets
-            if not all(secrets(account.secret, key) for account in _needed(site, cluster, connected=False)):
+            accounts = _accounts_in_use(site, cluster, connected=False)
+            if not all(secrets(account.secret, key) for account in accounts):
                 clusters.append(cluster)
     return clusters
 
 
-def _access(secrets: Secrets, site: Site, cluster: Cluster) -> Access:
+def _review_cluster(secrets: Secrets, site: Site, cluster: Cluster) -> Access:
     key = talosconfig_key(cluster.namespace, cluster.name)
     try:
         connected = bool(secrets(KUBECONFIGS, connected_key(cluster.namespace, cluster.name)))
-        stored = [(each, secrets(each.secret, key)) for each in _needed(site, cluster, connected=connected)]
+        accounts = _accounts_in_use(site, cluster, connected=connected)
+        kubeconfigs = {account: secrets(account.secret, key) for account in accounts}
     except KubeError as error:
         return Access(cluster, unknown=str(error))
-    return Access(cluster, connected, tuple(_review(*each) for each in stored))
+    reviews = [_review_account(account, kubeconfig) for account, kubeconfig in kubeconfigs.items()]
+    return Access(cluster, connected, tuple(reviews))
 
 
-def _needed(site: Site, cluster: Cluster, *, connected: bool) -> Iterator[Account]:
+def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterator[Account]:
     """Yield the accounts that runs use. They read no heartbeats until the cluster is connected."""
     reader, *others = accounts_of(site, cluster)
-    if grants := tuple(each for each in reader.grants if connected or each not in HEARTBEATS):
+    grants = tuple(grant for grant in reader.grants if connected or grant not in HEARTBEATS)
+    if grants:
         yield replace(reader, grants=grants)
     yield from others
 
 
-def _review(account: Account, kubeconfig: bytes | None) -> Review:
+def _review_account(account: Account, kubeconfig: bytes | None) -> Review:
     if not kubeconfig:
         return Review(account, "is missing")
     try:

@@ -26,16 +26,19 @@ from workflows.doctor.checks import (
     argo_defaults,
     around,
     connection,
+    credentials,
     exempt,
     gate,
     health,
     hooks,
+    image,
     installed,
     pod_security,
     programs,
     protection,
     providers,
     referenced,
+    runs,
     scheduling,
     sync_period,
     trigger,
@@ -43,7 +46,7 @@ from workflows.doctor.checks import (
     undrained,
     volumes,
 )
-from workflows.doctor.collect import accounts
+from workflows.doctor.expected import accounts
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Row, bad, unknown
 from workflows.holding.deployments import dotted
@@ -69,10 +72,8 @@ class Check:
 
 
 def _accounts(facts: Facts) -> Iterator[Row]:
-    """Run a separate check for each ServiceAccount, so that a missing one is reported even if RBAC permissions cannot
-    be queried.
-    """
-    return (installed.account(facts, name) for name in accounts(facts.site))
+    for name in accounts(facts.site):
+        yield installed.account(facts, name)
 
 
 def _template(facts: Facts) -> Iterator[Row]:
@@ -88,10 +89,10 @@ def _template(facts: Facts) -> Iterator[Row]:
 
 
 def _gate_provider(facts: Facts) -> Iterator[Row]:
-    of_watched = list(providers.of_watched_clusters(facts))
-    if facts.site.enforced or not of_watched:
+    watch_mode_rows = list(providers.of_watched_clusters(facts))
+    if facts.site.enforced or not watch_mode_rows:
         yield from gate.if_enforced(providers.gateable)(facts)
-    yield from of_watched
+    yield from watch_mode_rows
 
 
 NOTHING_TO_CHECK = unknown("found nothing to check")
@@ -259,10 +260,10 @@ CHECKS = (
         "pull-secrets",
         "each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
         "kubectl get secrets -A",
-        installed.pull_secrets,
+        image.pull_secrets,
         is_prerequisite=True,
     ),
-    Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", installed.image, settles=True),
+    Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", image.has_run, settles=True),
     Check(
         "trigger",
         "EventBus, Sensor and EventSource are ready",
@@ -281,7 +282,7 @@ CHECKS = (
         "credentials",
         "with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
         "kubectl get secrets -A",
-        around.credentials,
+        credentials.talosconfigs,
         is_prerequisite=True,
     ),
     Check(
@@ -339,7 +340,7 @@ CHECKS = (
         "runs",
         "no stalled or suspended run blocks the next one",
         f"kubectl get {WORKFLOWS},leases -A",
-        around.runs,
+        runs.blocking,
         is_prerequisite=True,
     ),
 )
@@ -349,9 +350,10 @@ def examine(facts: Facts, checks: Iterable[Check] = CHECKS) -> Iterator[tuple[Ch
     """Run every check and yield its rows. Each check yields at least one, even if its data could not be read."""
     for check in checks:
         try:
-            found = list(check.find(facts))
+            rows = list(check.find(facts))
         except NotServed as error:
-            found = [bad(str(error))]
+            rows = [bad(str(error))]
         except KubeError as error:
-            found = [unknown(f"could not be checked: {error}")]
-        yield from ((check, row) for row in found or [NOTHING_TO_CHECK])
+            rows = [unknown(f"could not be checked: {error}")]
+        for row in rows or [NOTHING_TO_CHECK]:
+            yield check, row

@@ -32,16 +32,16 @@ def doctor(
     from workflows.doctor.rows import Mark
     from workflows.doctor.table import document, lines, marked, summary
 
-    of = load_site(site or SITE)
+    config = load_site(site or SITE)
     with management_cluster(kubeconfig, context) as client:
-        findings = list(examine(look(client, of)))
-    wrong = marked(findings, Mark.BAD)
+        findings = list(examine(look(client, config)))
+    failed = marked(findings, Mark.BAD)
     emit(
         {"context": client.connection.context, "server": client.connection.server, "checks": document(findings)},
         output,
         table=coloured(lines(findings, readable_width())),
-        name="\n".join(wrong),
+        name="\n".join(failed),
     )
     say(summary(findings))
-    if wrong:
+    if failed:
         raise typer.Exit(Exit.REFUSED)

@@ -41,30 +41,38 @@ class Controller:
         `config`.
         """
         data = strings(self.config_map, "data")
-        if "config" not in data:
-            return next((self._parsed(value) for key, value in data.items() if key.lower() == name.lower()), None)
-        config = self._mapping("config", self._parsed(data["config"]))
-        return next((value for key, value in config.items() if str(key).lower() == name.lower()), None)
+        if "config" in data:
+            nested = self._require_mapping("config", self._parse(data["config"]))
+            return _get_ignoring_case(nested, name)
+        value = _get_ignoring_case(data, name)
+        return None if value is None else self._parse(str(value))
 
     def section(self, name: str) -> Object:
         """Return a setting that is a mapping; {} if it is absent."""
-        return self._mapping(name, self.setting(name))
+        return self._require_mapping(name, self.setting(name))
 
-    def _mapping(self, name: str, value: object) -> Object:
+    def _require_mapping(self, name: str, value: object) -> Object:
         if value is not None and not isinstance(value, dict):
             raise Malformed(describe(self.config_map), f"{name} is {type(value).__name__}, expected a mapping")
         return value or {}
 
-    def _parsed(self, value: str) -> object:
+    def _parse(self, value: str) -> object:
         try:
             return yaml.safe_load(value)
         except (yaml.YAMLError, ValueError, RecursionError) as error:
             raise Malformed(describe(self.config_map), "has a value that is not valid YAML") from error
 
 
+def _get_ignoring_case(settings: Object, name: str) -> object:
+    for key, value in settings.items():
+        if str(key).lower() == name.lower():
+            return value
+    return None
+
+
 def config_map_of(deployment: Object) -> tuple[str, str]:
     """Return the namespace and name of the Argo workflow controller's ConfigMap."""
-    return _own_namespace(deployment), option(deployment, "configmap", image=IMAGE) or CONFIG_MAP_NAME
+    return _controller_namespace(deployment), option(deployment, "configmap", image=IMAGE) or CONFIG_MAP_NAME
 
 
 def managed_namespace(deployment: Object) -> str:
@@ -74,8 +82,8 @@ def managed_namespace(deployment: Object) -> str:
     """
     if option(deployment, "namespaced", switch=True, image=IMAGE).lower() not in ("1", "t", "true"):
         return ""
-    return option(deployment, "managed-namespace", image=IMAGE) or _own_namespace(deployment)
+    return option(deployment, "managed-namespace", image=IMAGE) or _controller_namespace(deployment)
 
 
-def _own_namespace(deployment: Object) -> str:
+def _controller_namespace(deployment: Object) -> str:
     return option(deployment, "namespace", image=IMAGE) or text(deployment, "metadata", "namespace")

@@ -14,7 +14,7 @@ from guards.kube.ports import Object
 from guards.storage.volumes import NODE, LocalVolume
 from workflows.connect.volumes import Survey
 from workflows.doctor.access import Access
-from workflows.doctor.kinds import CONFIG_MAP, EVERYWHERE
+from workflows.doctor.kinds import CONFIG_MAP, EVERYWHERE, Place
 from workflows.live.checks import Tried
 from workflows.live.mode import Proof
 from workflows.plan.ahead import cluster_of
@@ -35,13 +35,11 @@ class Facts:
     now: datetime
     context: str
     overruled: tuple[str, ...]
-    """The `current-context` values of later files in $KUBECONFIG, which are ignored because the first file sets its
-    own.
-    """
+    """The `current-context` values of later files in $KUBECONFIG, which the first file overrides."""
     served: Mapping[Kind, str | KubeError]
     """The API version at which the server serves each kind, or the discovery error."""
-    single: Mapping[tuple[Kind, str, str], Object | KubeError]
-    """Individually fetched objects, or the error from fetching them, keyed by (kind, namespace, name)."""
+    single: Mapping[Place, Object | KubeError]
+    """Individually fetched objects, or the error from fetching them."""
     many: Mapping[tuple[Kind, str], list[Object] | KubeError]
     """The results of list requests, or their errors, keyed by (kind, namespace)."""
     denied: Mapping[str, list[str] | KubeError]
@@ -51,12 +49,6 @@ class Facts:
 
     The test sends a dry-run write that an active policy rejects. Keyed by (namespace, name).
     """
-
-    @property
-    def adapters(self) -> tuple[Adapter, ...]:
-        """The control-plane adapters of the configured providers."""
-        return tuple(dict.fromkeys(filter(None, map(self.site.adapter_of, self.site.clusters))))
-
     access: tuple[Access, ...] = ()
     awaited_secrets: frozenset[str] = frozenset()
     """During an installation, the Secrets that `connect` has yet to write."""
@@ -64,13 +56,17 @@ class Facts:
     """By NAMESPACE/NAME, the volumes that nothing accounts for, or why they could not be read."""
     health_checks: tuple[Tried, ...] = ()
     protections: Mapping[tuple[str, str], Proof | KubeError] = field(default_factory=dict)
-    """The result of a dry-run test of the pool deletion protection for each Cluster with `protect: true`, keyed by
-    (namespace, name).
-    """
+    """Like `proofs`, for the policy of each Cluster that has `protect`."""
     undrained: Mapping[str, Undrained] = field(default_factory=dict)
     """What runs on the control-plane Nodes of each Cluster whose provider skips the drain, by NAMESPACE/NAME."""
     local_volumes: list[LocalVolume] | KubeError = field(default_factory=list)
     """The management cluster's node-local volumes. Read only if it manages itself, and a controller has a claim."""
+
+    @property
+    def adapters(self) -> tuple[Adapter, ...]:
+        """The control-plane adapters of the configured providers."""
+        adapters = [self.site.adapter_of(cluster) for cluster in self.site.clusters]
+        return tuple(adapter for adapter in dict.fromkeys(adapters) if adapter)
 
     def self_managed_cluster(self) -> Cluster | None:
         """Return the configured cluster to which the management cluster's own Nodes belong."""
@@ -79,36 +75,36 @@ class Facts:
 
     def nodes_with_claim(self, claim: str) -> list[str]:
         """Return the Nodes whose disks have the claim NAMESPACE/NAME. Empty if it is not node-local."""
-        return [local.node for local in _had(self.local_volumes) if local.volume.claim == claim]
+        return [local.node for local in _unwrap(self.local_volumes) if local.volume.claim == claim]
 
     def proof(self, cluster: Cluster) -> Proof:
-        return _had(self.proofs[cluster.namespace, cluster.name])
+        return _unwrap(self.proofs[cluster.namespace, cluster.name])
 
     def protection(self, cluster: Cluster) -> Proof:
-        return _had(self.protections[cluster.namespace, cluster.name])
+        return _unwrap(self.protections[cluster.namespace, cluster.name])
 
     def version(self, kind: Kind) -> str:
-        return _had(self.served[kind])
+        return _unwrap(self.served[kind])
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object | None:
         """Return the object, or None if it does not exist."""
-        found = self.single[kind, namespace, name]
-        return None if isinstance(found, NotFound) else _had(found)
+        answer = self.single[Place(kind, namespace, name)]
+        return None if isinstance(answer, NotFound) else _unwrap(answer)
 
     def all(self, kind: Kind, namespace: str) -> list[Object]:
-        return _had(self.many[kind, namespace])
+        return _unwrap(self.many[kind, namespace])
 
     @cached_property
     def config_maps(self) -> dict[str, Object]:
         """The orchestrator's ConfigMaps in the runs' namespace, by name. Empty if the config file exports none."""
-        found = _had(self.many.get((CONFIG_MAP, self.site.argo.namespace), []))
-        return {text(each, "metadata", "name"): each for each in found}
+        config_maps = _unwrap(self.many.get((CONFIG_MAP, self.site.argo.namespace), []))
+        return {text(config_map, "metadata", "name"): config_map for config_map in config_maps}
 
     def missing_rights(self, account: str) -> list[str]:
-        return _had(self.denied[account])
+        return _unwrap(self.denied[account])
 
 
-def _had(answer: T | KubeError) -> T:
+def _unwrap(answer: T | KubeError) -> T:
     if isinstance(answer, KubeError):
         raise answer
     return answer

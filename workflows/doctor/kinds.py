@@ -3,6 +3,8 @@
 The workflow's pods never read them.
 """
 
+from typing import NamedTuple
+
 from guards.kube.access import ARGO, SECRET, Kind
 from guards.kube.argo.applied import CONFIG_MAP
 from workflows.holding.deployments import SERVICE_ACCOUNT
@@ -22,6 +24,15 @@ BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmiss
 EVERYWHERE = ""
 """Namespace argument for all namespaces, or for a cluster-scoped kind."""
 
+
+class Place(NamedTuple):
+    """Where to find one object."""
+
+    kind: Kind
+    namespace: str
+    name: str
+
+
 __all__ = [
     "BINDING",
     "CLUSTER_TEMPLATE",
@@ -38,4 +49,5 @@ __all__ = [
     "SENSOR",
     "SERVICE_ACCOUNT",
     "STORAGE_CLASS",
+    "Place",
 ]

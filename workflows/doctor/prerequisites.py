@@ -25,7 +25,10 @@ class Unmet:
 
 
 def unmet(facts: Facts) -> Unmet:
-    upgrades, warnings, is_unsupported = [], [], False
+    """Run the checks that need nothing to be installed, and sort their problems by what the user must do."""
+    upgrades = []
+    warnings = []
+    is_unsupported = False
     prerequisites = [check for check in CHECKS if check.is_prerequisite]
     prerequisites += [replace(check, find=check.beforehand) for check in CHECKS if check.beforehand]
     for check, row in distinct(examine(facts, prerequisites)):

@@ -12,10 +12,10 @@ from workflows.terminal import program
 
 SIGNS = {Mark.GOOD: "✔", Mark.BAD: "✖", Mark.UNKNOWN: "⚠"}
 COLOURS = {Mark.GOOD: "green", Mark.BAD: "red", Mark.UNKNOWN: "yellow"}
-NAMES = max(len(check.name) for check in CHECKS)
-MARGIN = " " * (NAMES + 4)
-NAMED = 6
-LONGEST = 500
+NAME_WIDTH = max(len(check.name) for check in CHECKS)
+MARGIN = " " * (NAME_WIDTH + 4)
+MAX_CLUSTERS = 6
+MAX_MESSAGE = 500
 """Maximum characters shown of a row's message, much of which is external text."""
 
 Findings = Iterable[tuple[Check, Row]]
@@ -25,18 +25,28 @@ Line = tuple[str, str]
 
 def lines(findings: Findings, width: int) -> Iterator[Line]:
     """Yield the table's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
-    before = ""
+    previous_name = ""
     for check, row in distinct(findings):
-        name = "" if check.name == before else check.name
-        before = check.name
-        first, *more = _wrapped(row.seen, width)
-        yield f"{SIGNS[row.mark]} {name:<{NAMES}}  {first}", COLOURS[row.mark]
-        yield from ((MARGIN + line, COLOURS[row.mark]) for line in more)
+        name = "" if check.name == previous_name else check.name
+        previous_name = check.name
+        colour = COLOURS[row.mark]
+        first, *rest = _wrap(row.seen, width)
+        yield f"{SIGNS[row.mark]} {name:<{NAME_WIDTH}}  {first}", colour
+        for line in rest:
+            yield MARGIN + line, colour
         if row.mark is not Mark.GOOD:
-            yield from ((MARGIN + line, "") for line in _wrapped(f"expected: {check.expected}", width))
-            steps = program.as_typed(next_command(check, row)).split("\n")
-            margin = MARGIN[: max(4, width - max(map(len, steps)))]
-            yield from ((margin + step, "cyan") for step in steps)
+            yield from _advice_lines(check, row, width)
+
+
+def _advice_lines(check: Check, row: Row, width: int) -> Iterator[Line]:
+    for line in _wrap(f"expected: {check.expected}", width):
+        yield MARGIN + line, ""
+    commands = program.as_typed(next_command(check, row)).split("\n")
+    # A long command moves to the left, so that the terminal need not wrap it.
+    spare_columns = width - max(map(len, commands))
+    margin = MARGIN[: max(4, spare_columns)]
+    for command in commands:
+        yield margin + command, "cyan"
 
 
 def distinct(findings: Findings) -> Iterator[tuple[Check, Row]]:
@@ -47,11 +57,12 @@ def distinct(findings: Findings) -> Iterator[tuple[Check, Row]]:
         if row.cluster:
             clusters.append(row.cluster)
     for (check, row), clusters in clusters_by_row.items():
-        yield check, row.about(few(clusters, NAMED)) if clusters else row
+        yield check, row.about(few(clusters, MAX_CLUSTERS)) if clusters else row
 
 
-def _wrapped(text: str, width: int) -> list[str]:
-    return wrap(printable(text, LONGEST), max(width - len(MARGIN), 20), break_long_words=False, break_on_hyphens=False)
+def _wrap(text: str, width: int) -> list[str]:
+    columns = max(width - len(MARGIN), 20)
+    return wrap(printable(text, MAX_MESSAGE), columns, break_long_words=False, break_on_hyphens=False)
 
 
 def marked(findings: Findings, mark: Mark) -> list[str]:
@@ -60,8 +71,10 @@ def marked(findings: Findings, mark: Mark) -> list[str]:
 
 
 def summary(findings: list[tuple[Check, Row]]) -> str:
-    failed, unseen = marked(findings, Mark.BAD), marked(findings, Mark.UNKNOWN)
-    return f"{len({check.name for check, _ in findings})} checks: {len(failed)} failed, {len(unseen)} not verified"
+    names = {check.name for check, _ in findings}
+    failed = marked(findings, Mark.BAD)
+    unverified = marked(findings, Mark.UNKNOWN)
+    return f"{len(names)} checks: {len(failed)} failed, {len(unverified)} not verified"
 
 
 def next_command(check: Check, row: Row) -> str:

@@ -1,6 +1,4 @@
-"""Advice for `init`, computed without I/O: whether a Cluster is supported and can be gated, and which edits its
-manifests need.
-"""
+"""Decide whether a Cluster is supported and can be gated, and which edits its manifests need. No I/O."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -31,7 +29,7 @@ def left_out(cluster: Object, adapter: Adapter | None, control_plane: Object, wo
     if text(cluster, "metadata", "deletionTimestamp"):
         return "it is being deleted"
     if adapter is None:
-        return None if workers else f"{_unsupported(cluster)}, and it has no MachineDeployment"
+        return None if workers else f"{_why_unsupported(cluster)}, and it has no MachineDeployment"
     if not control_plane:
         return f"its {adapter.kind} does not exist"
     if adapter.labelled and label(control_plane, CLUSTER_LABEL) != text(cluster, "metadata", "name"):
@@ -39,19 +37,17 @@ def left_out(cluster: Object, adapter: Adapter | None, control_plane: Object, wo
     return None
 
 
-def _unsupported(cluster: Object) -> str:
+def _why_unsupported(cluster: Object) -> str:
     kind = text(cluster, "spec", "controlPlaneRef", "kind")
     return registry.unsupported(kind) if kind else "it has no control plane"
 
 
 def workers_only(cluster: Object, *, enforce: bool) -> tuple[str, str]:
-    """Return the note that only a Cluster's workers can be rolled out, because its control-plane
-    kind is unsupported, and the note on how to start its runs.
-    """
+    """Return the notes for a Cluster whose control plane is unsupported: what that means, and how to start runs."""
     where = f"{text(cluster, 'metadata', 'namespace')}/{text(cluster, 'metadata', 'name')}"
     submit = f"capi-rollout submit --cluster {where} --scope workers"
     mode = "enforce" if enforce else "watch"
-    return f"workers only, in {mode} mode: {_unsupported(cluster)}", f"start its runs with: {submit}"
+    return f"workers only, in {mode} mode: {_why_unsupported(cluster)}", f"start its runs with: {submit}"
 
 
 def gating(
@@ -61,13 +57,14 @@ def gating(
     pool = Subject(adapter.kind.name, text(control_plane, "metadata", "name"), Scope.CONTROL_PLANE, (adapter.provider,))
     running = tuple(controller_of(deployment, adapter) for deployment in controllers)
     gap = gap_of(pool, Evidence(controllers=running, annotations=annotations_of(machines)))
-    against = [f"its {adapter.kind}: {gap.cause}"] if gap else []
+    obstacles = [f"its {adapter.kind}: {gap.cause}"] if gap else []
     if not has_policies:
-        against.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
-    if (size := replicas(control_plane, *adapter.replicas_path)) < 3:
-        against.append(f"runs refuse a control plane with fewer than 3 replicas, and it has {size}")
-    if against:
-        return False, [f"watch mode only: {reason}" for reason in against]
+        obstacles.append("the gate needs Kubernetes 1.30 or newer on the management cluster")
+    size = replicas(control_plane, *adapter.replicas_path)
+    if size < 3:
+        obstacles.append(f"runs refuse a control plane with fewer than 3 replicas, and it has {size}")
+    if obstacles:
+        return False, [f"watch mode only: {reason}" for reason in obstacles]
     notes = [f"enforce mode, but {row.seen}" for row in controller_rows(adapter, running) if row.mark is Mark.UNKNOWN]
     if isinstance(adapter.gate, DeleteGate) and not controllers:
         notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
@@ -92,32 +89,44 @@ def strategy_edits(
     version = text(pool, "apiVersion").rpartition("/")[2]
     scope: Role
     if adapter:
-        scope, path, rolling = Scope.CONTROL_PLANE, adapter.strategy_path, {"maxSurge": 0}
+        scope = Scope.CONTROL_PLANE
+        path = adapter.strategy_path
+        size = replicas(pool, *adapter.replicas_path)
     else:
-        scope, path, rolling = Scope.WORKERS, deployment_strategy_path(version), {"maxSurge": 0, "maxUnavailable": 1}
-    size = replicas(pool, *(adapter.replicas_path if adapter else ("spec", "replicas")))
-    seen = replace(BLANK_POOL, scope=scope, replicas=size, strategy=strategy(pool, *path))
-    if not (rules := ", ".join(each.rule for each in strategy_of(seen))):
+        scope = Scope.WORKERS
+        path = deployment_strategy_path(version)
+        size = replicas(pool, "spec", "replicas")
+    current = strategy(pool, *path)
+    findings = strategy_of(replace(BLANK_POOL, scope=scope, replicas=size, strategy=current))
+    rules = ", ".join(finding.rule for finding in findings)
+    if not rules:
         return
-    where, edit = "its manifest", _nested(path, {"type": "RollingUpdate", "rollingUpdate": rolling})
-    if mapping(cluster, "spec", "topology") and label(pool, TOPOLOGY_OWNED) is not None:  # direct edits get reverted
-        if adapter:
-            template = f"{adapter.template} {annotation(pool, CLONED_FROM_NAME) or ''}".strip()
-            where, edit = f"its ClusterClass refers to a copy of {template} that", _nested(("spec", "template"), edit)
-        else:
-            entry = {"name": label(pool, TOPOLOGY_POOL), **edit["spec"]}
-            where, edit = (
-                "its entry in the Cluster",
-                _nested(("spec", "topology", "workers"), {"machineDeployments": [entry]}),
-            )
-    lines = indent(yamls.dump(edit), "  ").rstrip()
-    verb = "skip" if enforce and scope is Scope.WORKERS and seen.strategy.type == "OnDelete" else "refuse"
-    yield f"runs {verb} {describe(pool)} [{rules}] until {where} has ({version}):\n{lines}"
+
+    limits = {"maxSurge": 0} if adapter else {"maxSurge": 0, "maxUnavailable": 1}
+    pool_edit = _nest(path, {"type": "RollingUpdate", "rollingUpdate": limits})
+    location, edit = _locate_edit(cluster, pool, adapter, pool_edit)
+    snippet = indent(yamls.dump(edit), "  ").rstrip()
+    is_skipped = enforce and scope is Scope.WORKERS and current.type == "OnDelete"
+    verb = "skip" if is_skipped else "refuse"
+    yield f"runs {verb} {describe(pool)} [{rules}] until {location} has ({version}):\n{snippet}"
+
     exempt = "controlPlane: true" if adapter else f"machineDeployments: [{text(pool, 'metadata', 'name')}]"
     yield f"or, to leave {describe(pool)} ungated, give the cluster in the config file: exempt: {{{exempt}}}"
 
 
-def _nested(path: tuple[str, ...], value: Object) -> Object:
+def _locate_edit(cluster: Object, pool: Object, adapter: Adapter | None, edit: Object) -> tuple[str, Object]:
+    """Return where the user must make an edit of the pool, and what it looks like there."""
+    if not mapping(cluster, "spec", "topology") or label(pool, TOPOLOGY_OWNED) is None:
+        return "its manifest", edit
+    # The topology controller would revert an edit of the pool itself.
+    if adapter:
+        template = f"{adapter.template} {annotation(pool, CLONED_FROM_NAME) or ''}".strip()
+        return f"its ClusterClass refers to a copy of {template} that", _nest(("spec", "template"), edit)
+    entry = {"name": label(pool, TOPOLOGY_POOL), **edit["spec"]}
+    return "its entry in the Cluster", _nest(("spec", "topology", "workers"), {"machineDeployments": [entry]})
+
+
+def _nest(path: tuple[str, ...], value: Object) -> Object:
     for key in reversed(path):
         value = {key: value}
     return value

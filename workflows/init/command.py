@@ -21,11 +21,11 @@ from workflows.terminal.options import (
     Namespace,
     PullSecrets,
     StepImage,
-    load_site,
     management_cluster,
 )
 
 if TYPE_CHECKING:
+    from workflows.init.config_file import Result
     from workflows.init.found import Cluster
     from workflows.site import Image
 
@@ -72,59 +72,55 @@ def init(  # noqa: PLR0913 - a parameter is a flag
 
     Looks for storage in each workload cluster, with Cluster API's kubeconfig. Only --install-crd changes a cluster.
     """
-    from workflows.doctor import collect, prerequisites
-    from workflows.doctor.checks import sync_period
-    from workflows.init import config_file, found, register, text
+    from workflows.init import config_file, found, text
     from workflows.init.image import pull_secrets
 
-    if machines is not None and install_crd:
-        raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
-    if machines is None and provider is not None:
-        raise Problem(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
     if machines is None:
-        warn(
-            no_effect(
-                "without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=cluster_namespace != "default"
-            )
-        )
+        if provider is not None:
+            raise Problem(Exit.USAGE, "--provider needs --machines; otherwise the provider is detected")
+        has_namespace = cluster_namespace != "default"
+        warn(no_effect("without --machines; use --cluster NAMESPACE/NAME", cluster_namespace=has_namespace))
     else:
+        if install_crd:
+            raise Problem(Exit.USAGE, "--machines works offline and cannot be combined with --install-crd")
         warn(no_effect("with --machines, which works offline", kubeconfig=kubeconfig, context=context))
     secrets = pull_secrets(image_pull_secret)
-    step_image, upgrades = _image(image), ""
-    if machines is not None:
-        runs, chosen = found.Runs(namespace or ARGO_NAMESPACE), [_given(cluster, cluster_namespace, machines, provider)]
-        bundle = False
-        config_file.write(site, text.site(runs, chosen, step_image, bundle=bundle, pull_secrets=secrets))
-    else:
+    draft = config_file.Draft(site, _choose_image(image), secrets)
+
+    if machines is None:
         with management_cluster(kubeconfig, context, OFFLINE) as client:
-            controllers = found.deployments(client)
-            chosen = config_file.clusters(client, controllers, cluster)
-            runs = found.runs(client, controllers, namespace)
-            bundle = install_crd or register.is_established(client)
-            then = (lambda: register.install(client)) if install_crd else None
-            period = sync_period.detect(controllers, (each.provider for each in chosen if each.enforce))
-            content = text.site(runs, chosen, step_image, bundle=bundle, sync_period=period, pull_secrets=secrets)
-            config_file.write(site, content, then)
-            written = load_site(site)
-            if too_old := prerequisites.unmet(collect.read(client, written)).upgrades:
-                again = f"Delete {site}, and repeat this command: it gates a cluster only if the provider allows that."
-                upgrades = f"Next, before you apply anything, {prerequisites.in_order(written, too_old, again)}"
-    notes = merged(found.notes_of(chosen))
-    for note in filter(None, (*notes, *runs.notes, text.BACKSTOP, text.NOBODY, step_image.placeholder_warning)):
-        say(note)
-    apply = f" && kubectl apply -k {shlex.quote(str(site.parent / 'overlay/install'))}" if bundle else ""
-    names = ", ".join(each.name for each in chosen)
-    file = f"--site {shlex.quote(str(site))}"
-    connects = "".join(f"capi-rollout connect {file} --cluster {each} && " for each in chosen if each.enforce)
-    say(f"{site}: {names}. " + (upgrades or f"Next: {connects}capi-rollout export {file}{apply}"))
+            result = config_file.create_from_cluster(client, draft, cluster, namespace, install_crd=install_crd)
+    else:
+        entry = _cluster_from_flags(cluster, cluster_namespace, machines, provider)
+        result = config_file.create_offline(draft, entry, namespace or ARGO_NAMESPACE)
+
+    cluster_notes = merged(found.notes_of(result.clusters))
+    for note in (*cluster_notes, *result.runs.notes, text.BACKSTOP, text.NOBODY, draft.image.placeholder_warning):
+        if note:
+            say(note)
+    names = ", ".join(entry.name for entry in result.clusters)
+    say(f"{site}: {names}. {_next_steps(site, result)}")
 
 
-def _image(given: str | None) -> "Image":
+def _next_steps(path: Path, result: "Result") -> str:
+    if result.upgrades:
+        return f"Next, before you apply anything, {result.upgrades}"
+    site_flag = f"--site {shlex.quote(str(path))}"
+    enforced = [cluster for cluster in result.clusters if cluster.enforce]
+    commands = [f"capi-rollout connect {site_flag} --cluster {cluster}" for cluster in enforced]
+    commands.append(f"capi-rollout export {site_flag}")
+    if result.has_bundle:
+        bundle = path.parent / "overlay/install"
+        commands.append(f"kubectl apply -k {shlex.quote(str(bundle))}")
+    return f"Next: {' && '.join(commands)}"
+
+
+def _choose_image(reference: str | None) -> "Image":
     """Return the `--image` value, or this release's image, or prompt for one. Without a terminal, a placeholder."""
     from workflows.init import image
 
-    if given is not None:
-        return image.parse(given)
+    if reference is not None:
+        return image.parse(reference)
     if released := image.released():
         return released
     if is_interactive():
@@ -132,7 +128,7 @@ def _image(given: str | None) -> "Image":
     return image.parse(image.EXAMPLE)
 
 
-def _given(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
+def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
     from guards.kube.capi.control_planes import registry
     from workflows.init.found import Cluster
 
@@ -141,7 +137,10 @@ def _given(cluster: str | None, namespace: str, machines: str, provider: str | N
         raise Problem(Exit.USAGE, "--machines takes a value like v1alpha3/MetalMachine, and needs --cluster NAME")
     prefix, _, name = cluster.rpartition("/")
     notes = () if provider else (ASSUMED,)
-    if (provider := provider or registry.DEFAULT) not in registry.PROVIDERS:
+    provider = provider or registry.DEFAULT
+    if provider not in registry.PROVIDERS:
         raise Problem(Exit.USAGE, f"--provider is {provider!r}, expected one of {', '.join(registry.PROVIDERS)}")
-    adapter, kinds = registry.of_provider(provider), (infrastructure_kind(kind, INFRASTRUCTURE, version),)
-    return Cluster(prefix or namespace, name, kinds, adapter is None or adapter.gate is not None, notes, provider)
+    adapter = registry.of_provider(provider)
+    can_gate = adapter is None or adapter.gate is not None
+    kinds = (infrastructure_kind(kind, INFRASTRUCTURE, version),)
+    return Cluster(prefix or namespace, name, kinds, enforce=can_gate, notes=notes, provider=provider)

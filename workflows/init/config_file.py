@@ -2,46 +2,102 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
-from workflows.init import found, storage
-from workflows.init.found import Cluster
+from workflows.doctor import collect, prerequisites
+from workflows.doctor.checks import sync_period
+from workflows.init import argo, found, management, register, storage, text
+from workflows.init.found import Cluster, Runs
 from workflows.init.text import SCHEMA_FILE
-from workflows.site import schema
+from workflows.site import Image, schema
 from workflows.terminal.console import Problem, say
 from workflows.terminal.notes import ClusterNote, merged
 from workflows.terminal.options import load_site
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """The parts of a new config file that come from flags."""
+
+    path: Path
+    image: Image
+    pull_secrets: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """What was written into the file."""
+
+    runs: Runs
+    clusters: list[Cluster]
+    has_bundle: bool = False
+    upgrades: str = ""
+    """The numbered steps that upgrade the controllers which are too old. Empty if none is."""
+
+
+def create_offline(draft: Draft, cluster: Cluster, runs_namespace: str) -> Result:
+    runs = Runs(runs_namespace)
+    write(draft.path, text.site(runs, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets))
+    return Result(runs, [cluster])
+
+
+def create_from_cluster(
+    client: Client, draft: Draft, cluster_name: str | None, runs_namespace: str | None, *, install_crd: bool
+) -> Result:
+    """Write the file from what the management cluster has. Without a `cluster_name`, it lists every Cluster."""
+    controllers = management.deployments(client)
+    chosen = clusters(client, controllers, cluster_name)
+    runs = argo.detect(client, controllers, runs_namespace)
+    bundle = install_crd or register.is_established(client)
+    period = sync_period.detect(controllers, [cluster.provider for cluster in chosen if cluster.enforce])
+    content = text.site(runs, chosen, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets)
+    write(draft.path, content, then=partial(register.install, client) if install_crd else None)
+    return Result(runs, chosen, bundle, _upgrade_steps(client, draft.path))
+
+
+def _upgrade_steps(client: Client, path: Path) -> str:
+    site = load_site(path)
+    upgrades = prerequisites.unmet(collect.read(client, site)).upgrades
+    if not upgrades:
+        return ""
+    last_step = f"Delete {path}, and repeat this command: it gates a cluster only if the provider allows that."
+    return prerequisites.in_order(site, upgrades, last_step)
 
 
 def clusters(
     client: Client, controllers: list[Object], wanted: str | None, access: storage.Access = (None, None)
 ) -> list[Cluster]:
     """Return the Clusters to write into the new config file, and print why each other Cluster is left out."""
-    there = list(found.clusters(client, controllers))
-    chosen = [each for each in there if each.machines and wanted in (None, each.name, str(each))]
+    chosen = []
     left_out = []
-    for cluster in there:
-        if cluster not in chosen:
-            reason = "not selected by --cluster" if cluster.machines else cluster.notes[0]
-            left_out.append(ClusterNote(str(cluster), f"left out: {reason}"))
+    for cluster in found.clusters(client, controllers):
+        if not cluster.machines:
+            left_out.append(ClusterNote(str(cluster), f"left out: {cluster.notes[0]}"))
+        elif wanted in (None, cluster.name, str(cluster)):
+            chosen.append(cluster)
+        else:
+            left_out.append(ClusterNote(str(cluster), "left out: not selected by --cluster"))
     for note in merged(left_out):
         say(note)
     if not chosen:
-        what = f"Cluster {wanted}" if wanted else "Cluster"
-        raise Problem(Exit.REFUSED, f"found no supported {what}. Next: check --context and --cluster")
+        subject = f"Cluster {wanted}" if wanted else "Cluster"
+        raise Problem(Exit.REFUSED, f"found no supported {subject}. Next: check --context and --cluster")
     return storage.with_storage(client, chosen, access)
 
 
-def write(site: Path, text: str, then: Callable[[], None] | None = None) -> None:
-    """Create the config file, and remove it again if it is invalid or `then` fails, so that the command can be
-    repeated.
+def write(site: Path, content: str, then: Callable[[], None] | None = None) -> None:
+    """Create the config file, and call `then`.
+
+    If the file is invalid or `then` fails, the file is removed, so that the command can be repeated.
     """
     try:
         with site.open("x", encoding="utf-8") as file:
-            file.write(text)
+            file.write(content)
     except FileExistsError as error:
         raise Problem(Exit.REFUSED, f"{site} already exists. Next: edit it, or add --site FILE") from error
     except OSError as error:

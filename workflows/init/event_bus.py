@@ -15,31 +15,32 @@ USUAL_NAMESPACE = "argo-events"
 WITHOUT_EVENTS = "so a control-plane commit waits up to ten minutes for the backstop, or for: capi-rollout submit"
 
 
-def detect(client: Client, controllers: list[Object], of_runs: str) -> tuple[EventBus | None, str]:
+def detect(client: Client, controllers: list[Object], argo_namespace: str) -> tuple[EventBus | None, str]:
     """Return the bus, if there is one to use, and a note for the user, which may be empty."""
     try:
-        beside_runs = _names_by_namespace(client, of_runs)
+        beside_runs = _names_by_namespace(client, argo_namespace)
     except NotServed:
         return None, f"Argo Events is not installed, {WITHOUT_EVENTS}"
     if beside_runs:
-        return EventBus(name=_preferred(beside_runs[of_runs])), ""
+        return EventBus(name=_choose_bus(beside_runs[argo_namespace])), ""
     try:
         names = _names_by_namespace(client, EVERYWHERE)
     except Forbidden:
         names = {}
     # Whoever can start a pod beside the Sensor can start runs. So an application's bus is only mentioned.
     for namespace in (*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE):
-        if namespace in names and not other_installation(client, namespace, of_runs):
-            bus = EventBus(name=_preferred(names[namespace]), namespace=namespace)
-            return bus, f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}; runs, in {of_runs}."
-    note = f"Namespace {of_runs} has no EventBus, {WITHOUT_EVENTS}"
+        if namespace in names and not other_installation(client, namespace, argo_namespace):
+            bus = EventBus(name=_choose_bus(names[namespace]), namespace=namespace)
+            note = f"The Sensor and the EventSource go beside EventBus {namespace}/{bus.name}"
+            return bus, f"{note}; runs, in {argo_namespace}."
+    note = f"Namespace {argo_namespace} has no EventBus, {WITHOUT_EVENTS}"
     if names:
         keys = "events: {enabled: true, eventBus: {name: NAME, namespace: NAMESPACE}}"
         note += f"\nTo use a bus in {few(sorted(names))}, set in the config file: {keys}"
     return None, note
 
 
-def other_installation(client: Client, namespace: str, of_runs: str) -> str:
+def other_installation(client: Client, namespace: str, argo_namespace: str) -> str:
     """Return the runs' namespace of another installation whose Sensor is in `namespace`, or "".
 
     Two cannot share a namespace, because their Sensors, EventSources and ServiceAccounts have the same names.
@@ -49,7 +50,9 @@ def other_installation(client: Client, namespace: str, of_runs: str) -> str:
     except (Forbidden, NotFound, NotServed):
         return ""
     is_exported = all(label(sensor, key) == value for key, value in PART_OF.items())
-    return runs_namespace(sensor) if is_exported and runs_namespace(sensor) != of_runs else ""
+    if is_exported and runs_namespace(sensor) != argo_namespace:
+        return runs_namespace(sensor)
+    return ""
 
 
 def _names_by_namespace(client: Client, namespace: str) -> dict[str, list[str]]:
@@ -59,12 +62,12 @@ def _names_by_namespace(client: Client, namespace: str) -> dict[str, list[str]]:
     return names
 
 
-def _preferred(names: list[str]) -> str:
+def _choose_bus(names: list[str]) -> str:
     return "default" if "default" in names else min(names)
 
 
 def _namespaces_of_argo_events(deployments: list[Object]) -> list[str]:
-    """The Deployments that Argo Events creates for Sensors and EventSources have its image too, and an owner."""
+    # The Deployments that Argo Events creates for Sensors and EventSources have its image too, and an owner.
     return [
         text(deployment, "metadata", "namespace")
         for deployment in deployments

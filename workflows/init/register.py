@@ -1,6 +1,4 @@
-"""Installation of the RolloutPermit CRD by `init`, before the other manifests: kubectl cannot create a CRD and its
-objects in one apply.
-"""
+"""Install the RolloutPermit CRD first, because kubectl cannot create a CRD and its objects in one apply."""
 
 import json
 from contextlib import suppress
@@ -15,20 +13,23 @@ from workflows.manifests.admission import crd, objects
 CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcedefinitions", ("v1",))
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 """The annotation without which `kubectl apply` warns about an object that it did not create."""
-POLLS, INTERVAL = 120, 0.5
+POLLS = 120
+INTERVAL = 0.5
+"""The seconds between two polls of the new CRD."""
 
 
 def is_established(client: Client) -> bool:
-    """Return whether the RolloutPermit CRD is Established and appears in API discovery, which kubectl relies on and
-    which can lag behind.
-    """
+    """Return whether kubectl can create RolloutPermits."""
     try:
-        found = client.get(CRD, EVERYWHERE, crd.NAME)
+        definition = client.get(CRD, EVERYWHERE, crd.NAME)
+        # kubectl relies on API discovery, which can lag behind the CRD.
         client.discovered(ROLLOUT_PERMIT.group, ROLLOUT_PERMIT.name)
     except (NotFound, NotServed, Forbidden):
         return False
-    conditions = {text(each, "type"): text(each, "status") for each in items(found, "status", "conditions")}
-    return conditions.get("Established") == "True" and not text(found, "metadata", "deletionTimestamp")
+    for condition in items(definition, "status", "conditions"):
+        if text(condition, "type") == "Established" and text(condition, "status") == "True":
+            return not text(definition, "metadata", "deletionTimestamp")
+    return False
 
 
 def install(client: Client) -> None:

@@ -21,15 +21,15 @@ Access = tuple[str | None, str | None]
 def with_storage(management: Client, clusters: Sequence[Cluster], access: Access) -> list[Cluster]:
     """Return the Clusters with their storage systems, and with notes about them."""
     with ThreadPoolExecutor(AT_ONCE) as threads:
-        return list(threads.map(partial(_looked_at, management, access), clusters))
+        return list(threads.map(partial(_detect_storage, management, access), clusters))
 
 
-def _looked_at(management: Client, access: Access, cluster: Cluster) -> Cluster:
+def _detect_storage(management: Client, access: Access, cluster: Cluster) -> Cluster:
     if not cluster.enforce:
         return cluster
     try:
         with Workload(management, cluster.namespace, cluster.name).opened(*access) as client:
-            found = detect(client)
+            detected = detect(client)
     except (KubeError, Problem):
         return replace(cluster, notes=(*cluster.notes, UNREAD))
-    return replace(cluster, storage=found.systems, notes=(*cluster.notes, *found.notes(held=True)))
+    return replace(cluster, storage=detected.systems, notes=(*cluster.notes, *detected.notes(held=True)))

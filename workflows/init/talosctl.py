@@ -1,7 +1,7 @@
 """Choose the tag of the talosctl image."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from guards.judge.talos_versions import SUPPORTED
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -20,19 +20,23 @@ def release(adapter: Adapter, control_plane: Object, machines: Iterable[Object])
     If no Node reports a version, assume that they run the one this project is tested with. `talosVersion` alone is
     unreliable, because it often stays unchanged through many upgrades.
     """
-    systems = (_RUNNING.fullmatch(text(each, "status", "nodeInfo", "osImage")) for each in machines)
-    running = [(int(each[1]), int(each[2]), int(each[3])) for each in systems if each]
-    return max((*(running or [TESTED]), *_of_contract(text(control_plane, *adapter.config_path, "talosVersion"))))
+    releases = []
+    for machine in machines:
+        if match := _RUNNING.fullmatch(text(machine, "status", "nodeInfo", "osImage")):
+            releases.append(_parse_release(match))
+    if not releases:
+        releases.append(TESTED)
+
+    if match := _CONTRACT.fullmatch(text(control_plane, *adapter.config_path, "talosVersion")):
+        contract = _parse_release(match)
+        if contract[:2] in SUPPORTED:  # another version may have no talosctl image
+            releases.append(contract)
+    return max(releases)
 
 
-def _of_contract(talos_version: str) -> Iterator[Release]:
-    """Yield `talos_version` as (major, minor, patch) if its minor version is a known Talos release.
-
-    Other versions may have no talosctl image.
-    """
-    found = _CONTRACT.fullmatch(talos_version)
-    if found and (int(found[1]), int(found[2])) in SUPPORTED:
-        yield int(found[1]), int(found[2]), int(found[3] or 0)
+def _parse_release(match: re.Match[str]) -> Release:
+    major, minor, patch = match.groups(default="0")
+    return int(major), int(minor), int(patch)
 
 
 def tag(releases: Iterable[Release]) -> str:

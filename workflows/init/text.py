@@ -1,9 +1,10 @@
 """Render the config file that the `init` command writes, with a comment on each key."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
+from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
 from guards.probes.hosts import READERS
 from guards.shared.durations import format_duration
@@ -86,8 +87,11 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     pull_secrets: Sequence[str] = (),
 ) -> str:
     """Return the text of the config file. Names are quoted, because YAML would read `no` or `2024` as another type."""
-    bare_metal = any((kind.group, f"{kind.name}Template") in READERS for each in clusters for kind in each.machines)
-    uses_sidero = any(kind.name == "MetalMachine" for cluster in clusters for kind in cluster.machines)
+    kinds: list[Kind] = []
+    for cluster in clusters:
+        kinds += cluster.machines
+    bare_metal = any((kind.group, f"{kind.name}Template") in READERS for kind in kinds)
+    uses_sidero = any(kind.name == "MetalMachine" for kind in kinds)
     secrets = [{"name": name} for name in pull_secrets]
     return FILE.format(
         pull_secrets=PULL_SECRETS.format(json.dumps(secrets)) if secrets else "",
@@ -98,48 +102,53 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
         instance=f"instanceID: {json.dumps(runs.instance_id)}" if runs.instance_id else "# instanceID: NAME",
         image=image,
         digest=f"digest: {image.digest}" if image.digest else "# digest: sha256:…         # pin it in production",
-        protect="strict" if any(each.enforce for each in clusters) else "false",
+        protect="strict" if any(cluster.enforce for cluster in clusters) else "false",
         sync_period=f"syncPeriod: {format_duration(sync_period)}" if sync_period else "# syncPeriod: 1m",
-        talosctl=_talosctl(clusters),
+        talosctl=_render_talosctl(clusters),
         bundle=json.dumps(bundle),
-        clusters="".join(map(_cluster, clusters)),
+        clusters="".join(map(_render_cluster, clusters)),
         events=json.dumps(runs.bus is not None),
-        bus=_bus(runs.bus or EventBus()),
+        bus=_render_bus(runs.bus or EventBus()),
     )
 
 
-def _bus(bus: EventBus) -> str:
+def _render_bus(bus: EventBus) -> str:
     if bus.namespace is None:
         return json.dumps(bus.name)
     return f"{{name: {json.dumps(bus.name)}, namespace: {json.dumps(bus.namespace)}}}"
 
 
-def _talosctl(clusters: Sequence[Cluster]) -> str:
-    releases = [
-        each.talos for each in clusters if (adapter := registry.of_provider(each.provider)) and adapter.uses_talos
-    ]
+def _render_talosctl(clusters: Sequence[Cluster]) -> str:
+    releases = []
+    for cluster in clusters:
+        adapter = registry.of_provider(cluster.provider)
+        if adapter and adapter.uses_talos:
+            releases.append(cluster.talos)
     if not releases:
         return ""
     setting = f"talosctl: {{tag: {talosctl.tag(releases)}}}"
     return f"  {setting:<26} # the Talos configuration is valid; `capi-rollout doctor` checks the tag\n"
 
 
-def _cluster(cluster: Cluster) -> str:
-    lines = [f"  - name: {json.dumps(cluster.name)}", f"    namespace: {json.dumps(cluster.namespace)}"]
-    lines += [f"    controlPlaneProvider: {cluster.provider}  # the gate holds no other: docs/providers.md"]
-    lines += (
-        [f"    controlPlaneServiceAccount: {json.dumps(cluster.service_account)}"] if cluster.service_account else []
-    )
-    lines += [] if cluster.enforce else ["    enforce: false           # cannot be gated"]
-    lines += ["    infrastructure:          # machine kinds that a run may read"]
-    lines += [
-        f"      - {{group: {kind.group}, version: {kind.versions[0]}, "
-        f"machines: {kind.name}, templates: {kind.name}Template}}"
-        for kind in cluster.machines
-    ]
+def _cluster_lines(cluster: Cluster) -> Iterator[str]:
+    yield f"  - name: {json.dumps(cluster.name)}"
+    yield f"    namespace: {json.dumps(cluster.namespace)}"
+    yield f"    controlPlaneProvider: {cluster.provider}  # the gate holds no other: docs/providers.md"
+    if cluster.service_account:
+        yield f"    controlPlaneServiceAccount: {json.dumps(cluster.service_account)}"
+    if not cluster.enforce:
+        yield "    enforce: false           # cannot be gated"
+    yield "    infrastructure:          # machine kinds that a run may read"
+    for kind in cluster.machines:
+        api = f"group: {kind.group}, version: {kind.versions[0]}"
+        yield f"      - {{{api}, machines: {kind.name}, templates: {kind.name}Template}}"
     if cluster.enforce:
         hint = "detected; choose disks and uncomment" if cluster.storage else "storage systems on the machines"
-        lines += [f"    storage:                 # {hint}: docs/storage.md"]
-        lines += [f"    #   {proposal(entry)}" for entry in cluster.storage]
-        lines += ["    volumes:                 # what protects other volumes; `capi-rollout doctor` prints the lines"]
-    return "\n".join(lines) + "\n"
+        yield f"    storage:                 # {hint}: docs/storage.md"
+        for entry in cluster.storage:
+            yield f"    #   {proposal(entry)}"
+        yield "    volumes:                 # what protects other volumes; `capi-rollout doctor` prints the lines"
+
+
+def _render_cluster(cluster: Cluster) -> str:
+    return "\n".join(_cluster_lines(cluster)) + "\n"

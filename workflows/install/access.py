@@ -1,6 +1,6 @@
 """The steps that give runs access to the workload clusters, and take it away."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -9,7 +9,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect import objects
 from workflows.connect.accounts import described
-from workflows.connect.connection import Connector, Examined
+from workflows.connect.connection import Connector, Preview
 from workflows.connect.request import Request, require_url
 from workflows.connect.workload import Workload
 from workflows.install.steps import Step
@@ -39,37 +39,43 @@ def connect_step(
     client: Client, site: Site, root: Path, cluster: Cluster, route: Route
 ) -> tuple[Step, list[ClusterNote]]:
     """Return the step that connects a cluster, with its warnings and the notes on its storage."""
-    request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, cluster)
-    request = replace(request, may_lack_hooks=was_exported_by_a_program(root))
-    found, notes = _examine(client, request, route)
-    details = [f"{each.name} may {described(grant)}" for each in request.accounts for grant in each.grants]
-    details += map(str, objects.removals(found.wanted, found.live))
-    secrets = ", ".join(f"{request.home}/{each.secret}" for each in request.accounts)
+    may_lack_hooks = was_exported_by_a_program(root)
+    request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, cluster, may_lack_hooks)
+    preview, storage_notes = _preview(client, request, route)
+
+    details = []
+    for account in request.accounts:
+        details += [f"{account.name} may {described(grant)}" for grant in account.grants]
+    details += map(str, objects.removals(preview.wanted, preview.live))
+    secrets = ", ".join(f"{request.home}/{account.secret}" for account in request.accounts)
     details.append(f"store each account's kubeconfig on the management cluster: Secret {secrets}")
+
     name = f"{cluster.namespace}/{cluster.name}"
-    title = f"Give runs their own ServiceAccounts in cluster {name}"
-    run = partial(_run, client, request, route, found.warnings, [f"{name}: {note}" for note in notes], store_only=False)
-    texts = [*(f"warning: {warning}" for warning in found.warnings), *notes]
-    return Step(title, run, tuple(details)), [ClusterNote(name, text) for text in texts]
+    shown_notes = [f"{name}: {note}" for note in storage_notes]
+    run = partial(_run, client, request, route, preview.warnings, shown_notes, store_only=False)
+    step = Step(f"Give runs their own ServiceAccounts in cluster {name}", run, tuple(details))
+    warnings = [f"warning: {warning}" for warning in preview.warnings]
+    return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
 
 
 def disconnect_step(client: Client, site: Site, cluster: Cluster, route: Route, *, store_only: bool) -> Step:
     request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, None)
     details = [f"delete its kubeconfigs in namespace {request.home}"]
     if not store_only:
-        found, _ = _examine(client, request, route)
-        details += (f"workload cluster: {each}" for each in objects.removals((), found.live))
+        preview, _ = _preview(client, request, route)
+        details += (f"workload cluster: {removal}" for removal in objects.removals((), preview.live))
     run = partial(_run, client, request, route, [], [], store_only=store_only)
     return Step(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", run, tuple(details))
 
 
-def _examine(client: Client, request: Request, route: Route) -> tuple[Examined, list[str]]:
+def _preview(client: Client, request: Request, route: Route) -> tuple[Preview, list[str]]:
+    """Return what `connect` would change, and its notes on the cluster's storage."""
     workload = Workload(client, request.namespace, request.name)
     connector = Connector(workload, request.home, partial(_require_shown, []), say, request.may_lack_hooks)
     try:
-        with workload.opened(route.kubeconfig, route.context) as inside:
-            found = connector.examine(inside, request.accounts, store_only=False)
-            return found, request.storage_notes(inside)
+        with workload.opened(route.kubeconfig, route.context) as workload_client:
+            preview = connector.examine(workload_client, request.accounts, store_only=False)
+            return preview, request.storage_notes(workload_client)
     except (Problem, KubeError) as error:
         say(f"Nothing was changed. To leave cluster {workload} to `capi-rollout connect`, pass --no-connect.")
         raise Problem(error.exit, str(error)) from error
@@ -78,16 +84,17 @@ def _examine(client: Client, request: Request, route: Route) -> tuple[Examined, 
 def _run(  # noqa: PLR0913 - the request, and what was shown of it
     client: Client, request: Request, route: Route, warnings: list[str], notes: list[str], *, store_only: bool
 ) -> None:
-    def tell(line: str) -> None:
+    def print_if_new(line: str) -> None:
         if line not in notes:
             say(f"   {line}")
 
     access = route.kubeconfig, route.context
     agree = partial(_require_shown, warnings)
-    request.run(client, access, route.server, store_only=store_only, agree=agree, tell=tell)
+    request.run(client, access, route.server, store_only=store_only, agree=agree, tell=print_if_new)
 
 
 def _require_shown(shown: list[str], warnings: list[str]) -> None:
-    for each in warnings:
-        if each not in shown:
-            raise Problem(Exit.REFUSED, f"the cluster has changed since you agreed: {each}")
+    """Refuse a warning that the operator has not seen, and so has not agreed to."""
+    for warning in warnings:
+        if warning not in shown:
+            raise Problem(Exit.REFUSED, f"the cluster has changed since you agreed: {warning}")

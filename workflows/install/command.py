@@ -81,18 +81,26 @@ def install(  # noqa: PLR0913 - a parameter is a flag
     if not connects:
         warn(no_effect("with --no-connect", server=server))
     step_image = None if image is None else parse(image)
-    workload, secrets = (route.kubeconfig, route.context), pull_secrets(image_pull_secret)
-    asked = config.Asked(site, step_image, cluster, namespace, applies, shortens, workload, secrets)
+    flags = config.Asked(
+        path=site,
+        image=step_image,
+        cluster=cluster,
+        namespace=namespace,
+        applies=applies,
+        shortens_sync_period=shortens,
+        access=(route.kubeconfig, route.context),
+        pull_secrets=pull_secrets(image_pull_secret),
+    )
     with management_cluster(kubeconfig, context) as client:
-        found = setup.prepare(client, asked, route if connects else None, kubeconfig)
-        if found.steps:
-            steps.carry_out(found.steps, found.notes, yes=yes)
+        installation = setup.prepare(client, flags, route if connects else None, kubeconfig)
+        if installation.steps:
+            steps.carry_out(installation.steps, installation.notes, yes=yes)
         else:
-            say("\n".join([*merged(found.notes), "There is nothing to change."]))
+            say("\n".join([*merged(installation.notes), "There is nothing to change."]))
         if applies:
-            _check(client, found)
+            _run_doctor(client, installation)
     say("Installed. Next:" if applies else "Nothing is gated until the manifests are applied. Next:")
-    for number, step in enumerate(_next_steps(found, site, applies=applies), 1):
+    for number, step in enumerate(_next_steps(installation, site, applies=applies), 1):
         say(f"  {number}. {step}")
 
 
@@ -109,15 +117,16 @@ def _next_steps(installed: "Setup", path: Path, *, applies: bool) -> Iterator[st
         yield f"After the sync, check the installation: capi-rollout doctor{flag}"
 
 
-def _check(client: "Client", installed: "Setup") -> None:
+def _run_doctor(client: "Client", installed: "Setup") -> None:
     from workflows.doctor.rows import Mark
     from workflows.doctor.table import lines, marked, summary
     from workflows.install import setup
 
     say("Checking the installation, which may take a minute to start")
     findings = setup.check(client, installed.site, installed.to_connect)
-    if to_read := [(check, row) for check, row in findings if row.mark is not Mark.GOOD]:
-        emit(None, Output.TABLE, table=coloured(lines(to_read, readable_width())), name="")
+    problems = [(check, row) for check, row in findings if row.mark is not Mark.GOOD]
+    if problems:
+        emit(None, Output.TABLE, table=coloured(lines(problems, readable_width())), name="")
     say(summary(findings))
     if failed := marked(findings, Mark.BAD):
         cause = f"the manifests are applied, but these checks failed: {', '.join(failed)}"
@@ -145,10 +154,10 @@ def uninstall(  # noqa: PLR0913 - a parameter is a flag
 
     if not connects:
         warn(no_effect("with --no-connect", workload_kubeconfig=workload_kubeconfig, workload_context=workload_context))
-    loaded = load_site(site)
+    config = load_site(site)
     route = access.Route(*workload_access(kubeconfig, workload_kubeconfig, workload_context))
     with management_cluster(kubeconfig, context) as client:
-        steps.carry_out(removal.prepare(client, loaded, route if connects else None), (), yes=yes)
+        steps.carry_out(removal.prepare(client, config, route if connects else None), (), yes=yes)
     say("Uninstalled. Next: remove these from git, except for files that you have added to them:")
     for name in (site.name, SCHEMA_FILE, BUNDLE, *objects.FOLDERS):
         if (site.parent / name).exists():

@@ -17,7 +17,7 @@ from workflows.doctor.checks.gate import namespace_label
 from workflows.doctor.checks.providers import control_plane_gap
 from workflows.doctor.collect import read
 from workflows.doctor.facts import Facts
-from workflows.init import config_file, found, image, register, text
+from workflows.init import argo, config_file, found, image, register, text
 from workflows.init.storage import Access
 from workflows.install.steps import Step
 from workflows.site import Cluster, Image, Site
@@ -53,34 +53,40 @@ class Config:
     notes: tuple[Note, ...]
 
 
-def new(client: Client, controllers: list[Object], asked: Asked) -> Config:
-    step_image = asked.image or image.released()
+def new(client: Client, controllers: list[Object], flags: Asked) -> Config:
+    """Return the config that `init` would write, with the step that writes it."""
+    step_image = flags.image or image.released()
     if step_image is None:
         raise Problem(Exit.USAGE, NO_IMAGE)
-    clusters = config_file.clusters(client, controllers, asked.cluster, asked.access)
-    runs = found.runs(client, controllers, asked.namespace)
-    period = sync_period.detect(controllers, (each.provider for each in clusters if each.enforce))
-    if period and asked.shortens_sync_period and any(each.enforce for each in clusters):
+    clusters = config_file.clusters(client, controllers, flags.cluster, flags.access)
+    runs = argo.detect(client, controllers, flags.namespace)
+    gated_providers = [cluster.provider for cluster in clusters if cluster.enforce]
+    period = sync_period.detect(controllers, gated_providers)
+    if period and flags.shortens_sync_period and gated_providers:
+        # The file states the period that the controllers will have after the installation.
         period = min(period, parse_duration(sync_period.RECOMMENDED))
-    bundle = asked.applies or register.is_established(client)
-    content = text.site(runs, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=asked.pull_secrets)
+    bundle = flags.applies or register.is_established(client)
+    content = text.site(runs, clusters, step_image, bundle=bundle, sync_period=period, pull_secrets=flags.pull_secrets)
+
+    # Nothing may be written into the user's folder before they have agreed.
     with TemporaryDirectory() as folder:
-        draft = Path(folder, asked.path.name)
+        draft = Path(folder, flags.path.name)
         draft.write_text(content, encoding="utf-8")
         site = load_site(draft, for_export=True)
-    write = partial(config_file.write, asked.path, content)
-    step = Step(f"Write {asked.path}", write, (*_described(read(client, site)), text.BACKSTOP))
+    write = partial(config_file.write, flags.path, content)
+    step = Step(f"Write {flags.path}", write, (*_summary(read(client, site)), text.BACKSTOP))
     return Config(site, (step,), (*found.notes_of(clusters), *runs.notes))
 
 
-def _described(facts: Facts) -> Iterator[str]:
+def _summary(facts: Facts) -> Iterator[str]:
     site = facts.site
     for cluster in site.clusters:
-        yield f"cluster {cluster.namespace}/{cluster.name}: {site.provider_of(cluster)}, {_mode(facts, cluster)}"
+        mode = _describe_mode(facts, cluster)
+        yield f"cluster {cluster.namespace}/{cluster.name}: {site.provider_of(cluster)}, {mode}"
     yield f"runs in namespace {site.argo.namespace}, with the image {site.image.reference}"
 
 
-def _mode(facts: Facts, cluster: Cluster) -> str:
+def _describe_mode(facts: Facts, cluster: Cluster) -> str:
     if not facts.site.enforces(cluster):
         return "NOT gated (watch mode)"
     try:
@@ -93,40 +99,43 @@ def _mode(facts: Facts, cluster: Cluster) -> str:
     return f"gated, except for {', '.join(cluster.exempt.keys)}" if cluster.exempt.keys else "gated"
 
 
-def existing(client: Client, controllers: list[Object], asked: Asked) -> Config:
+def existing(client: Client, controllers: list[Object], flags: Asked) -> Config:
     """Return the config file as it is. It is the user's, so a flag that contradicts it is an error."""
-    site = load_site(asked.path, for_export=True)
-    if contradiction := next(_contradictions(site, asked), None):
-        raise Problem(Exit.USAGE, f"{asked.path} {contradiction}")
-    listed = {(each.namespace, each.name) for each in site.clusters}
-    notes: list[Note] = [f"{asked.path}: {line}" for line in _described(read(client, site))]
-    for each in found.clusters(client, controllers, site):
-        if (each.namespace, each.name) in listed:
-            notes += found.notes_of([each])
+    site = load_site(flags.path, for_export=True)
+    if contradiction := next(_contradictions(site, flags), None):
+        raise Problem(Exit.USAGE, f"{flags.path} {contradiction}")
+    listed = {(cluster.namespace, cluster.name) for cluster in site.clusters}
+    notes: list[Note] = [f"{flags.path}: {line}" for line in _summary(read(client, site))]
+    for cluster in found.clusters(client, controllers, site):
+        if (cluster.namespace, cluster.name) in listed:
+            notes += found.notes_of([cluster])
         else:
-            notes.append(ClusterNote(str(each), f"left out: {asked.path} does not list it"))
+            notes.append(ClusterNote(str(cluster), f"left out: {flags.path} does not list it"))
     return Config(site, (), tuple(notes))
 
 
-def _contradictions(site: Site, asked: Asked) -> Iterator[str]:
+def _contradictions(site: Site, flags: Asked) -> Iterator[str]:
+    """Yield how the file conflicts with the flags or this release, as sentences that lack the file's name."""
     released = image.released()
-    if asked.image and asked.image.reference != site.image.reference:
-        yield f"has the image {site.image.reference}. Next: omit --image, or set {_key(asked.image)}"
-    if not asked.image and released and released.name == site.image.name and released.tag != site.image.tag:
-        yield f"has the image of release {site.image.tag}, and this is {released.tag}. Next: set {_key(released)}"
+    if flags.image and flags.image.reference != site.image.reference:
+        yield f"has the image {site.image.reference}. Next: omit --image, or set {_as_yaml(flags.image)}"
+    if not flags.image and released and released.name == site.image.name and released.tag != site.image.tag:
+        yield f"has the image of release {site.image.tag}, and this is {released.tag}. Next: set {_as_yaml(released)}"
     configured = {secret.name for secret in site.pod_template.image_pull_secrets}
-    for secret in sorted(set(asked.pull_secrets) - configured):
+    for secret in sorted(set(flags.pull_secrets) - configured):
         yield f'lacks the pull Secret {secret}. Next: add {{name: "{secret}"}} to the list podTemplate.imagePullSecrets'
-    names = [name for each in site.clusters for name in (each.name, f"{each.namespace}/{each.name}")]
-    if asked.cluster and asked.cluster not in names:
-        yield f"does not list the cluster {asked.cluster}. Next: add it to `clusters`, or omit --cluster"
-    if asked.namespace and asked.namespace != site.argo.namespace:
+    names = []
+    for cluster in site.clusters:
+        names += [cluster.name, f"{cluster.namespace}/{cluster.name}"]
+    if flags.cluster and flags.cluster not in names:
+        yield f"does not list the cluster {flags.cluster}. Next: add it to `clusters`, or omit --cluster"
+    if flags.namespace and flags.namespace != site.argo.namespace:
         yield f"has argo.namespace {site.argo.namespace}. Next: change that key, or omit --namespace"
-    if asked.applies and site.secrets:
+    if flags.applies and site.secrets:
         yield "has `secrets`, which kubectl would omit. Next: pass --no-apply, and let Argo CD apply the manifests"
-    if asked.applies and not site.bundle:
+    if flags.applies and not site.bundle:
         yield "lacks `bundle: true`. Next: add it; or, if Argo CD or Flux applies the manifests, pass --no-apply"
 
 
-def _key(wanted: Image) -> str:
+def _as_yaml(wanted: Image) -> str:
     return f"image: {json.dumps(wanted.model_dump(exclude_none=True))}"

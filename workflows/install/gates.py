@@ -29,35 +29,45 @@ Place = tuple[str, str]
 
 
 def policies_or_bindings(client: Client, site: Site, kind: Kind) -> list[Reference]:
-    """Return those of this installation. Their names are PURPOSE.NAMESPACE[.CLUSTER].
+    """Return the policies or the bindings of this installation. Their names are PURPOSE.NAMESPACE[.CLUSTER].
 
     They are listed, and not taken from the config file, because an earlier config file may have had more.
     """
-    named = [each for each in objects.listed(client, kind, EVERYWHERE, OURS) if "." in each.name]
-    others = {each.name.split(".")[1] for each in named} - set(site.namespaces)
-    ours = {*site.namespaces, *(each for each in others if _runs_namespace(client, each) == site.argo.namespace)}
-    return [each for each in named if each.name.split(".")[1] in ours]
+    namespace_of = {}
+    for reference in objects.listed(client, kind, EVERYWHERE, OURS):
+        if "." in reference.name:
+            namespace_of[reference] = reference.name.split(".")[1]
+    namespaces = set(site.namespaces)
+    for unlisted in set(namespace_of.values()) - namespaces:
+        if _runs_namespace(client, unlisted) == site.argo.namespace:
+            namespaces.add(unlisted)
+    return [reference for reference, namespace in namespace_of.items() if namespace in namespaces]
 
 
 def _runs_namespace(client: Client, namespace: str) -> str:
     """Return where the runs of a namespace's clusters are, or "" if none have access to it."""
     binding = objects.get(client, Reference("rbac.authorization.k8s.io/v1", "RoleBinding", namespace, RUNNER))
-    return next((text(each, "namespace") for each in items(binding or {}, "subjects")), "")
+    subjects = items(binding or {}, "subjects")
+    return text(subjects[0], "namespace") if subjects else ""
 
 
 def gated(client: Client, site: Site) -> set[Place]:
     """Return the Clusters that exist and have a gate of this installation. Raise Problem unless `site` lists them."""
-    found = set()
+    gated_clusters = set()
     for binding in policies_or_bindings(client, site, BINDING):
         parts = binding.name.split(".", 2)
-        if len(parts) == 3 and exists(client, parts[1], parts[2]):  # the other bindings concern a whole namespace
-            found.add((parts[1], parts[2]))
-    listed = {(each.namespace, each.name) for each in site.clusters}
-    if omitted := sorted(f"{namespace}/{name}" for namespace, name in found - listed):
+        if len(parts) < 3:
+            continue  # this binding concerns a whole namespace
+        _, namespace, name = parts
+        if exists(client, namespace, name):
+            gated_clusters.add((namespace, name))
+    listed = {(cluster.namespace, cluster.name) for cluster in site.clusters}
+    omitted = sorted(f"{namespace}/{name}" for namespace, name in gated_clusters - listed)
+    if omitted:
         cause = f"this installation also gates {few(omitted)}, which the config file does not list. Nothing was changed"
         advice = "use the installation's own rollout.yaml, or add each to `clusters`; `enforce: false` ends a gate"
         raise Problem(Exit.REFUSED, f"{cause}. Next: {advice}")
-    return found
+    return gated_clusters
 
 
 def exists(client: Client, namespace: str, name: str) -> bool:
@@ -70,7 +80,8 @@ def exists(client: Client, namespace: str, name: str) -> bool:
 
 def require_rest(client: Client, site: Site, cluster: Cluster) -> None:
     """Raise Problem if machines of the cluster could go once its gate is gone."""
-    if reasons := held_changes(reader(client, target(site, cluster)).poll().poll.snapshot):
+    situation = reader(client, target(site, cluster)).poll()
+    if reasons := held_changes(situation.poll.snapshot):
         cause = f"{cluster.namespace}/{cluster.name} is not at rest, and without the gate its machines could go at once"
         advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
         raise Problem(Exit.REFUSED, "\n  ".join([f"{cause}:", *reasons]) + f"\nNext: {advice}")
@@ -79,9 +90,10 @@ def require_rest(client: Client, site: Site, cluster: Cluster) -> None:
 def require_safe_apply(client: Client, facts: Facts) -> list[str]:
     """Raise Problem if the config file could release a held machine. Return a warning for each gate that it ends."""
     site = facts.site
-    now, warnings = gated(client, site), []
+    gated_clusters = gated(client, site)
+    warnings = []
     for cluster in site.clusters:
-        if (cluster.namespace, cluster.name) not in now:
+        if (cluster.namespace, cluster.name) not in gated_clusters:
             continue
         if site.enforces(cluster):
             _require_held_control_plane(client, facts, cluster)

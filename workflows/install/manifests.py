@@ -30,25 +30,25 @@ TIMEOUT = 300
 
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], list[str]]:
     """Return the step that writes the files, unless they are up to date, and the notes of `export`."""
-    found = export_files(site, path.parent, check=True)
-    if not found.has_image:
+    export = export_files(site, path.parent, check=True)
+    if not export.has_image:
         raise Problem(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
-    todos = [each.text().rstrip() for each in found.todos]
+    todos = [todo.text().rstrip() for todo in export.todos]
     # kubectl would install only a part. A binding whose RolloutPermit is elsewhere rejects every update.
-    if (todos and applies) or any(each.moved for each in found.todos):
+    if (todos and applies) or any(todo.moved for todo in export.todos):
         raise Problem(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
-    notes = [*todos, *found.notes, found.validation, *found.not_checked, found.placeholder]
-    notes = [each for each in notes if each and each != crd_first(path.parent)]  # `_apply` does that
-    if not found.changes:
+    notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
+    notes = [note for note in notes if note and note != crd_first(path.parent)]  # `_apply` installs the CRD
+    if not export.changes:
         return [], notes
 
     def write() -> None:
         export_files(load_site(path, for_export=True), path.parent, check=False)
 
-    if all(each.old is None for each in found.changes):
-        details: tuple[str, ...] = (f"create {len(found.changes)} files",)
+    if all(change.old is None for change in export.changes):
+        details: tuple[str, ...] = (f"create {len(export.changes)} files",)
     else:
-        details = tuple(f"{each.verb} {each.path}" for each in found.changes)
+        details = tuple(f"{change.verb} {change.path}" for change in export.changes)
     return [Step(f"Export the manifests into {path.parent / 'overlay'}", write, details)], notes
 
 
@@ -56,7 +56,7 @@ def apply_step(client: Client, facts: Facts, root: Path, kubeconfig: str | None)
     if not shutil.which("kubectl"):
         raise Problem(Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply")
     wanted = objects.exported(facts.site)
-    missing = [each for each in wanted if not _exists(client, each)]
+    missing = [reference for reference in wanted if not _exists(client, reference)]
     _require_permissions(client, missing)
     details = [f"create {line}" for line in objects.by_kind(missing)]
     if len(missing) < len(wanted):
@@ -75,8 +75,9 @@ def _require_permissions(client: Client, missing: list[objects.Reference]) -> No
     """Refuse an installation of which kubectl could create only a part."""
     places = []
     for reference in missing:
-        is_permit = reference.kind == ROLLOUT_PERMIT.name  # its CRD may not exist yet
-        places.append((ROLLOUT_PERMIT if is_permit else objects.kind_of(client, reference), reference.namespace))
+        # The kind RolloutPermit cannot be discovered before its CRD exists.
+        kind = ROLLOUT_PERMIT if reference.kind == ROLLOUT_PERMIT.name else objects.kind_of(client, reference)
+        places.append((kind, reference.namespace))
     denied = []
     for kind, namespace in dict.fromkeys(places):
         if not client.allowed("create", kind.group, kind.plural, namespace):
@@ -97,27 +98,27 @@ def _exists(client: Client, reference: objects.Reference) -> bool:
 
 
 def _apply(client: Client, facts: Facts, folder: Path, kubeconfig: str | None) -> None:
-    built = _kubectl(["kustomize", str(folder.absolute())])
+    manifests = _kubectl(["kustomize", str(folder.absolute())])
     gates.require_safe_apply(client, facts)  # a commit may have arrived while the operator was reading
     if facts.site.enforced:
         register.install(client)
-    where = ["--kubeconfig", kubeconfig] if kubeconfig else []
+    connection_flags = ["--kubeconfig", kubeconfig] if kubeconfig else []
     if client.connection.context != IN_CLUSTER:  # the context that was shown, even if the current one has changed
-        where += ["--context", client.connection.context]
-    _kubectl([*where, "apply", "-f", "-"], built)
+        connection_flags += ["--context", client.connection.context]
+    _kubectl([*connection_flags, "apply", "-f", "-"], manifests)
 
 
-def _kubectl(arguments: list[str], given: str = "") -> str:
+def _kubectl(arguments: list[str], stdin: str = "") -> str:
     """Return kubectl's output, and print its warnings and errors."""
     command = ["kubectl", *arguments]
     try:
-        done = subprocess.run(  # noqa: S603 - no shell is involved
-            command, input=given, capture_output=True, encoding="utf-8", errors="replace", timeout=TIMEOUT, check=False
+        process = subprocess.run(  # noqa: S603 - no shell is involved
+            command, input=stdin, capture_output=True, encoding="utf-8", errors="replace", timeout=TIMEOUT, check=False
         )
     except subprocess.TimeoutExpired as error:
         raise Problem(Exit.TIMED_OUT, f"{shlex.join(command)} has not finished after {TIMEOUT} s") from error
-    if done.stderr:
-        say(done.stderr.rstrip())
-    if done.returncode:
+    if process.stderr:
+        say(process.stderr.rstrip())
+    if process.returncode:
         raise Problem(Exit.REFUSED, f"{shlex.join(command)} failed with the errors above")
-    return done.stdout
+    return process.stdout

@@ -15,7 +15,7 @@ from workflows.manifests.kustomize import SECRET_GENERATOR
 from workflows.site import Site
 
 FOLDERS = (ROOT / "argo-workflows", ROOT / "capi-rollout")
-NAMED = 12
+MAX_NAMES = 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,27 +34,32 @@ def exported(site: Site) -> list[Reference]:
 
     Objects that users have added to those folders are not the orchestrator's, and are left out.
     """
-    found = []
+    references = []
     for path, text in rendered(site.without_imports()).items():
         if path.parent not in FOLDERS or path.name == SECRET_GENERATOR:
             continue
-        for each in yaml.safe_load_all(text):
-            if head := each.get("metadata"):  # kustomize's own files have none
-                found.append(Reference(each["apiVersion"], each["kind"], head.get("namespace", ""), head["name"]))
-    return found
+        for manifest in yaml.safe_load_all(text):
+            if metadata := manifest.get("metadata"):  # kustomize's own files have none
+                references.append(_reference(manifest["apiVersion"], manifest["kind"], metadata))
+    return references
 
 
 def listed(client: Client, kind: Kind, namespace: str, labels: str) -> list[Reference]:
+    """Return the objects that match a label selector. There are none if the kind is not served."""
     try:
         api_version = f"{kind.group}/{client.served_version(kind)}".removeprefix("/")
-        heads = client.list(kind, namespace, labels, lambda each: each["metadata"])
+        entries = client.list(kind, namespace, labels, lambda resource: resource["metadata"])
     except NotServed:
         return []
-    return [Reference(api_version, kind.name, each.get("namespace", ""), each["name"]) for each in heads]
+    return [_reference(api_version, kind.name, metadata) for metadata in entries]
+
+
+def _reference(api_version: str, kind: str, metadata: Object) -> Reference:
+    return Reference(api_version, kind, metadata.get("namespace", ""), metadata["name"])
 
 
 def kind_of(client: Client, reference: Reference) -> Kind:
-    """Raises NotServed."""
+    """Return the kind with which to request the object. Raises NotServed."""
     group, _, version = reference.api_version.rpartition("/")
     if not group:  # the core group is not part of the client's discovery
         return Kind(reference.kind, "", pluralized(reference.kind), (version,))
@@ -71,8 +76,8 @@ def get(client: Client, reference: Reference) -> Object | None:
 
 def by_kind(references: Iterable[Reference]) -> Iterator[str]:
     """Yield a line for each kind, with the names of its objects."""
-    names: dict[str, list[str]] = {}
-    for each in references:
-        names.setdefault(each.kind, []).append(str(each))
-    for kind, of_kind in names.items():
-        yield f"{kind} {few(of_kind, NAMED)}"
+    names_by_kind: dict[str, list[str]] = {}
+    for reference in references:
+        names_by_kind.setdefault(reference.kind, []).append(str(reference))
+    for kind, names in names_by_kind.items():
+        yield f"{kind} {few(names, MAX_NAMES)}"

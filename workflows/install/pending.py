@@ -15,4 +15,5 @@ def held_changes(snapshot: Snapshot) -> list[str]:
         if pool.deleting:
             reasons.append(f"{pool} is being deleted")
     # A paused controller does not report that its machines are outdated.
-    return [*reasons, *(f"{each} is paused, which can hide a change" for each in paused)]
+    reasons += [f"{name} is paused, which can hide a change" for name in paused]
+    return reasons

@@ -10,7 +10,7 @@ from guards.kube.errors import Conflict, NotFound, NotServed
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
 from workflows.doctor.kinds import BINDING, CRON_WORKFLOW, EVERYWHERE, POLICY
-from workflows.init import found
+from workflows.init import management
 from workflows.init.register import CRD
 from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import Reference
@@ -18,7 +18,7 @@ from workflows.install.steps import Step
 from workflows.live.situation import labels_of
 from workflows.manifests.admission import crd
 from workflows.manifests.metadata import BACKSTOP
-from workflows.site import Site
+from workflows.site import Cluster, Site
 from workflows.terminal.problem import Problem
 
 ACTIVE = "workflows.argoproj.io/completed!=true"
@@ -38,22 +38,23 @@ def prepare(client: Client, site: Site, route: access.Route | None) -> list[Step
         route.require_one_cluster(site)
     _require_rest(client, site)
     steps = []
-    if backstop := _backstop(client, site):
+    if backstop := _backstop_objects(client, site):
         steps.append(Step("Stop the backstop", partial(_stop_backstop, client, site), _deletions(backstop)))
-    permits, of_others = _permits(client, site)
-    if gate := _gate(client, site, permits):
+    permits, foreign_permits = _permits(client, site)
+    if gate := _gate_objects(client, site, permits):
         remove = partial(_remove_gate, client, site, gate)
         steps.append(Step("Remove the gate", remove, _deletions(gate), WARNINGS))
-    if rest := [reference for reference in _other_objects(client, site) if reference not in backstop]:
+    others = [reference for reference in _other_objects(client, site) if reference not in backstop]
+    if others:
         title = "Delete the orchestrator's other objects, with the records of its runs"
         # They are listed again, because a pass may have created a Lease while the operator was reading.
-        steps.append(Step(title, lambda: _delete(client, _other_objects(client, site)), _deletions(rest)))
+        steps.append(Step(title, lambda: _delete(client, _other_objects(client, site)), _deletions(others)))
     for cluster in site.clusters:
         has_accounts = site.enforces(cluster) and gates.exists(client, cluster.namespace, cluster.name)
         store_only = route is None or not has_accounts
         steps.append(access.disconnect_step(client, site, cluster, route or access.Route(), store_only=store_only))
-    if not of_others:  # installations share the CRD and the controllers
-        steps += sync_period.restore_steps(client, found.deployments(client))
+    if not foreign_permits:  # installations share the CRD and the controllers
+        steps += sync_period.restore_steps(client, management.deployments(client))
         if objects.get(client, THE_CRD):
             steps.append(Step(f"Delete the CRD {crd.NAME}", partial(_delete_crd, client)))
     return steps
@@ -63,15 +64,17 @@ def _require_rest(client: Client, site: Site) -> None:
     """Raise Problem unless the gate holds nothing, and no run is active."""
     gated = gates.gated(client, site)
     for cluster in site.clusters:
-        where, name = gates.target(site, cluster), f"{cluster.namespace}/{cluster.name}"
-        if runs := objects.listed(client, WORKFLOW, where.namespace, f"{labels_of(where.parameters)},{ACTIVE}"):
+        target = gates.target(site, cluster)
+        name = f"{cluster.namespace}/{cluster.name}"
+        runs = objects.listed(client, WORKFLOW, target.namespace, f"{labels_of(target.parameters)},{ACTIVE}")
+        if runs:
             stop = cli_hint("stop", cluster.name, cluster.namespace)
             raise Problem(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
         if (cluster.namespace, cluster.name) in gated:
             gates.require_rest(client, site, cluster)
 
 
-def _backstop(client: Client, site: Site) -> list[Reference]:
+def _backstop_objects(client: Client, site: Site) -> list[Reference]:
     """Return its CronWorkflow, its passes, and the RoleBindings without which a pod that still runs can write nothing.
 
     They do not depend on the key `backstop`, which may have been turned off since they were applied.
@@ -86,21 +89,27 @@ def _backstop(client: Client, site: Site) -> list[Reference]:
 
 def _stop_backstop(client: Client, site: Site) -> None:
     _require_rest(client, site)  # a refusal should leave the installation whole
-    _delete(client, _backstop(client, site))
+    _delete(client, _backstop_objects(client, site))
     _require_rest(client, site)  # its last pass may have started a run
 
 
 def _permits(client: Client, site: Site) -> tuple[list[Reference], list[Reference]]:
     """Return the RolloutPermits of this installation, and those of others."""
-    places = {(each.namespace, permit_name(each.name)) for each in site.clusters}
-    found = objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, "")
-    ours = [each for each in found if (each.namespace, each.name) in places]
-    return ours, [each for each in found if each not in ours]
+    configured = {(cluster.namespace, permit_name(cluster.name)) for cluster in site.clusters}
+    permits = []
+    foreign_permits = []
+    for permit in objects.listed(client, ROLLOUT_PERMIT, EVERYWHERE, ""):
+        if (permit.namespace, permit.name) in configured:
+            permits.append(permit)
+        else:
+            foreign_permits.append(permit)
+    return permits, foreign_permits
 
 
-def _gate(client: Client, site: Site, permits: list[Reference]) -> list[Reference]:
+def _gate_objects(client: Client, site: Site, permits: list[Reference]) -> list[Reference]:
     """Return the objects of the gate, bindings first: without its RolloutPermit, a binding rejects every update."""
-    bindings, policies = (gates.policies_or_bindings(client, site, kind) for kind in (BINDING, POLICY))
+    bindings = gates.policies_or_bindings(client, site, BINDING)
+    policies = gates.policies_or_bindings(client, site, POLICY)
     return [*bindings, *policies, *permits]
 
 
@@ -111,20 +120,26 @@ def _remove_gate(client: Client, site: Site, gate: list[Reference]) -> None:
 
 def _other_objects(client: Client, site: Site) -> list[Reference]:
     """Return the other objects that exist. The trigger comes before the template and the Roles that its runs need."""
-    wanted = [each for each in reversed(objects.exported(site)) if each.kind not in GATE_KINDS]
+    candidates = [reference for reference in reversed(objects.exported(site)) if reference.kind not in GATE_KINDS]
     runs = []
     for cluster in site.clusters:
         for name in (lease_name(cluster.name), attention_lease_name(cluster.name)):
-            wanted.append(Reference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
-        drills = drill_metadata(cluster.name, cluster.namespace)["labels"]
-        for labels in (labels_of(gates.target(site, cluster).parameters), *(f"{k}={v}" for k, v in drills.items())):
-            runs += objects.listed(client, WORKFLOW, site.argo.namespace, labels)
+            candidates.append(Reference(f"{LEASE.group}/v1", LEASE.name, cluster.namespace, name))
+        runs += _runs_and_drills(client, site, cluster)
     existing = []
-    for each in wanted:
+    for reference in candidates:
         with suppress(NotServed):
-            if objects.get(client, each):
-                existing.append(each)
+            if objects.get(client, reference):
+                existing.append(reference)
     return list(dict.fromkeys([*existing, *runs]))
+
+
+def _runs_and_drills(client: Client, site: Site, cluster: Cluster) -> list[Reference]:
+    namespace = site.argo.namespace
+    workflows = objects.listed(client, WORKFLOW, namespace, labels_of(gates.target(site, cluster).parameters))
+    for key, value in drill_metadata(cluster.name, cluster.namespace)["labels"].items():
+        workflows += objects.listed(client, WORKFLOW, namespace, f"{key}={value}")
+    return workflows
 
 
 def _deletions(references: list[Reference]) -> tuple[str, ...]:
@@ -133,19 +148,25 @@ def _deletions(references: list[Reference]) -> tuple[str, ...]:
 
 def _delete(client: Client, references: list[Reference]) -> None:
     for reference in references:
-        for _ in range(TRIES - 1):
-            with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
-                _delete_once(client, reference)
-                break
-        else:
+        _delete_with_retries(client, reference)
+
+
+def _delete_with_retries(client: Client, reference: Reference) -> None:
+    for _ in range(TRIES - 1):
+        with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
             _delete_once(client, reference)
+            return
+    _delete_once(client, reference)
 
 
 def _delete_once(client: Client, reference: Reference) -> None:
-    if item := objects.get(client, reference):
-        head, kind = item["metadata"], objects.kind_of(client, reference)
-        with suppress(NotFound):
-            client.delete(kind, reference.namespace, reference.name, head["uid"], head["resourceVersion"])
+    current = objects.get(client, reference)
+    if not current:
+        return
+    kind = objects.kind_of(client, reference)
+    metadata = current["metadata"]
+    with suppress(NotFound):
+        client.delete(kind, reference.namespace, reference.name, metadata["uid"], metadata["resourceVersion"])
 
 
 def _delete_crd(client: Client) -> None:

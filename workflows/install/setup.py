@@ -15,11 +15,12 @@ from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import Check, examine
 from workflows.doctor.checks.programs import ARGO_RELEASES
-from workflows.doctor.collect import look, namespaces, read
+from workflows.doctor.collect import look, read
+from workflows.doctor.expected import namespaces
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Mark, Row
 from workflows.holding.deployments import dotted
-from workflows.init import event_bus, found
+from workflows.init import event_bus, management
 from workflows.install import access, config, gates, manifests, sync_period, unconnected
 from workflows.install.steps import Step
 from workflows.manifests.metadata import PART_OF
@@ -37,8 +38,9 @@ NO_POLICIES = (
     "enforce mode needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
     "Next: upgrade it, or turn off `enforce` in the config file"
 )
-STARTUP, PAUSE = timedelta(minutes=2), 3
-"""For how long, and how many seconds apart, to check an installation that is still starting."""
+STARTUP = timedelta(minutes=2)
+"""For how long to repeat the checks of an installation that is still starting."""
+PAUSE_SECONDS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,56 +52,67 @@ class Setup:
     """The clusters that --no-connect leaves without the access that their runs need."""
 
 
-def prepare(client: Client, asked: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:
+def prepare(client: Client, flags: config.Asked, route: access.Route | None, kubeconfig: str | None) -> Setup:
     """Read all that `install` needs, and change nothing. Without a `route`, no workload cluster is connected."""
     client.served_version(CLUSTER)
-    if not found.has_argo(client):
+    if not management.has_argo(client):
         raise Problem(Exit.REFUSED, NO_ARGO)
-    controllers = found.deployments(client)
-    chosen = (config.existing if asked.path.exists() else config.new)(client, controllers, asked)
-    site, root = chosen.site, asked.path.parent
-    exporting, export_notes = manifests.export_steps(site, asked.path, applies=asked.applies)
+    controllers = management.deployments(client)
+    if flags.path.exists():
+        config_file = config.existing(client, controllers, flags)
+    else:
+        config_file = config.new(client, controllers, flags)
+    site = config_file.site
+    root = flags.path.parent
+    export_steps, export_notes = manifests.export_steps(site, flags.path, applies=flags.applies)
     facts = read(client, site, build_template(site) if site.has_hooks else None)
-    of_prerequisites = _require_supported_versions(unconnected.postponed(facts, site.enforced), asked.path)
-    if site.enforced and not found.can_gate(client):
-        raise Problem(Exit.REFUSED, NO_POLICIES)
-    of_gates = gates.require_safe_apply(client, facts)
-    _require_namespaces(client, site, asked, connects=route is not None)
-    _require_own_trigger(client, site)
-    of_template = _require_own_template(client, site, asked.path)
-    steps, notes = (
-        [*chosen.steps, *exporting],
-        [*chosen.notes, *export_notes, *of_prerequisites, *of_template, *of_gates],
-    )
+    warnings = _require_installable(client, facts, flags, connects=route is not None)
+
+    steps = [*config_file.steps, *export_steps]
+    notes = [*config_file.notes, *export_notes, *warnings]
     if route:  # before the gate, which holds every machine while runs cannot read its cluster
         route.require_one_cluster(site)
         for cluster in site.enforced:
             step, storage_notes = access.connect_step(client, site, root, cluster, route)
             steps.append(step)
             notes += storage_notes
-    if asked.applies:
+    if flags.applies:
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
-    if asked.shortens_sync_period:
+    if flags.shortens_sync_period:
         steps += sync_period.shorten_steps(client, controllers, site)
     to_connect = [] if route else stored_access.unconnected(client, site)
     notes += (ClusterNote(name, unconnected.EFFECT) for name in unconnected.names(to_connect))
     return Setup(site, steps, notes, to_connect)
 
 
-def _require_namespaces(client: Client, site: Site, asked: config.Asked, *, connects: bool) -> None:
+def _require_installable(client: Client, facts: Facts, flags: config.Asked, *, connects: bool) -> list[str]:
+    """Raise Problem if the installation could not work, or would damage one that exists. Return the warnings."""
+    site = facts.site
+    version_warnings = _require_supported_versions(unconnected.postponed(facts, site.enforced), flags.path)
+    if site.enforced and not management.can_gate(client):
+        raise Problem(Exit.REFUSED, NO_POLICIES)
+    gate_warnings = gates.require_safe_apply(client, facts)
+    _require_namespaces(client, site, flags, connects=connects)
+    _require_own_trigger(client, site)
+    template_warnings = _require_own_template(client, site, flags.path)
+    return [*version_warnings, *template_warnings, *gate_warnings]
+
+
+def _require_namespaces(client: Client, site: Site, flags: config.Asked, *, connects: bool) -> None:
     """Refuse a missing namespace. kubectl would apply the gate, but not the template of the runs that open it."""
     needed = [site.argo.namespace] if connects and site.enforced else []
-    if asked.applies and not manifests.may_create_a_namespace(asked.path.parent):
+    if flags.applies and not manifests.may_create_a_namespace(flags.path.parent):
         needed = namespaces(site)
     for name in needed:
-        if found.lacks_namespace(client, name):
+        if management.lacks_namespace(client, name):
             cause = f"namespace {name} does not exist. Nothing was changed"
             raise Problem(Exit.REFUSED, f"{cause}. Next: kubectl create namespace {name}")
 
 
 def _require_supported_versions(facts: Facts, path: Path) -> list[str]:
     """Refuse a controller that is too old. Return a note for whatever else `doctor` can find beforehand."""
-    site, unmet = facts.site, prerequisites.unmet(facts)
+    site = facts.site
+    unmet = prerequisites.unmet(facts)
     if unmet.is_unsupported:
         steps = prerequisites.in_order(site, unmet.upgrades, "Repeat this command.")
         raise Problem(
@@ -131,8 +144,10 @@ def _require_own_template(client: Client, site: Site, path: Path) -> list[str]:
 
 
 def _require_own_trigger(client: Client, site: Site) -> None:
+    if not site.has_trigger:
+        return
     namespace = site.trigger_namespace
-    if site.has_trigger and (other := event_bus.other_installation(client, namespace, site.argo.namespace)):
+    if other := event_bus.other_installation(client, namespace, site.argo.namespace):
         cause = f"the Sensor in {namespace} starts the runs of the installation in {other}, and would be replaced"
         advice = "set events.eventBus to a bus in another namespace, or uninstall the other installation"
         raise Problem(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
@@ -140,10 +155,10 @@ def _require_own_trigger(client: Client, site: Site) -> None:
 
 def check(client: Client, site: Site, to_connect: Sequence[Cluster] = ()) -> list[tuple[Check, Row]]:
     """Return what `doctor` finds, once the installation has started."""
-    until = client.now() + STARTUP
+    deadline = client.now() + STARTUP
     while True:
         findings = list(examine(unconnected.postponed(look(client, site), to_connect)))
         is_starting = any(check.settles and row.mark is Mark.BAD for check, row in findings)
-        if not is_starting or client.now() > until:
+        if not is_starting or client.now() > deadline:
             return findings
-        client.wait(PAUSE)
+        client.wait(PAUSE_SECONDS)

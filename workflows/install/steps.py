@@ -26,9 +26,9 @@ def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> Non
     for number, step in enumerate(steps, 1):
         say(f"{number}. {step.title}", bold=True)
         for detail in step.details:
-            _indented(detail)
+            _print_indented(detail)
         for warning in step.warnings:
-            _indented(f"warning: {warning}")
+            _print_indented(f"warning: {warning}")
     say("")
     for note in merged(notes):
         say(note)
@@ -42,6 +42,6 @@ def carry_out(steps: Sequence[Step], notes: Iterable[Note], *, yes: bool) -> Non
             raise
 
 
-def _indented(text: str) -> None:
+def _print_indented(text: str) -> None:
     lines = wrap(text, WIDTH, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
     say("\n".join(f"   {line}" for line in lines))

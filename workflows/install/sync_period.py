@@ -7,7 +7,6 @@ from collections.abc import Callable
 from copy import deepcopy
 from functools import partial
 
-from guards.kube.access import Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.fields import annotation, mapping, text
@@ -24,7 +23,7 @@ from workflows.doctor.checks.sync_period import (
     operator_of,
     running,
 )
-from workflows.doctor.kinds import DEPLOYMENT
+from workflows.doctor.kinds import DEPLOYMENT, Place
 from workflows.holding.deployments import container_of
 from workflows.install.steps import Step
 from workflows.site import Site
@@ -37,8 +36,8 @@ Edit = Callable[[Object, str], Object]
 
 
 def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list[Step]:
-    has_chosen_more = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED)
-    if has_chosen_more or not site.enforced:
+    wants_longer_period = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED)
+    if wants_longer_period or not site.enforced:
         return []
     effect = (
         "The controller restarts, and then uses a permit within a minute. It reconciles more often, so watch its load."
@@ -63,18 +62,20 @@ def restore_steps(client: Client, controllers: list[Object]) -> list[Step]:
     return steps
 
 
-def _holder(client: Client, deployment: Object) -> tuple[Kind, str, str]:
+def _holder(client: Client, deployment: Object) -> Place:
     """Return the object that holds a controller's sync period."""
     namespace = text(deployment, "metadata", "namespace")
     if owner := operator_of(deployment):
-        return client.discovered(group_of(owner), text(owner, "kind")), namespace, text(owner, "name")
-    return DEPLOYMENT, namespace, text(deployment, "metadata", "name")
+        kind = client.discovered(group_of(owner), text(owner, "kind"))
+        return Place(kind, namespace, text(owner, "name"))
+    return Place(DEPLOYMENT, namespace, text(deployment, "metadata", "name"))
 
 
 def _shorten(client: Client, deployment: Object, image: str) -> None:
-    """Also give the Operator some time to pass the period on. If it does not, the check that follows reports that."""
+    """Set the period, and wait for the Operator to pass it on. If it does not, the final checks report that."""
     _edit(client, deployment, image, shortened)
-    namespace, name = (text(deployment, "metadata", key) for key in ("namespace", "name"))
+    namespace = text(deployment, "metadata", "namespace")
+    name = text(deployment, "metadata", "name")
     for _ in range(OPERATOR_SECONDS):
         if not is_slow(client.get(DEPLOYMENT, namespace, name), image):
             return
@@ -87,6 +88,7 @@ def _edit(client: Client, deployment: Object, image: str, edit: Edit) -> None:
 
 
 def shortened(holder: Object, image: str) -> Object:
+    """Return a copy of the Deployment or provider object with the recommended period."""
     changed = deepcopy(holder)
     annotations = changed["metadata"].setdefault("annotations", {})
     if container := container_of(changed, image):
@@ -112,7 +114,7 @@ def restored(holder: Object, image: str) -> Object:
     previous = changed["metadata"].get("annotations", {}).pop(PREVIOUS, "")
     manager = changed.get("spec", {}).get("manager", {})
     if container := container_of(changed, image):
-        container["args"] = [each for each in container.get("args", []) if each != FLAG]
+        container["args"] = [argument for argument in container.get("args", []) if argument != FLAG]
     elif manager.get("syncPeriod") in (RECOMMENDED, f"{RECOMMENDED}0s"):  # Go writes a duration in the second form
         del manager["syncPeriod"]
         if previous:

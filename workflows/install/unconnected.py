@@ -23,16 +23,18 @@ def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
     secrets: set[str] = set()
     for cluster in clusters:
         secrets.update(account.secret for account in accounts_of(facts.site, cluster))
+    accesses = []
+    for access in facts.access:
+        if access.cluster in clusters:
+            accesses.append(replace(access, reviews=(), unknown="it awaits `connect`"))
+        else:
+            accesses.append(access)
+    health_checks = [result for result in facts.health_checks if f"{result.namespace}/{result.cluster}" not in waiting]
     return replace(
         facts,
         awaited_secrets=frozenset(secrets),
-        access=tuple(
-            replace(access, reviews=(), unknown="it awaits `connect`") if access.cluster in clusters else access
-            for access in facts.access
-        ),
-        health_checks=tuple(
-            tried for tried in facts.health_checks if f"{tried.namespace}/{tried.cluster}" not in waiting
-        ),
+        access=tuple(accesses),
+        health_checks=tuple(health_checks),
         volumes={name: survey for name, survey in facts.volumes.items() if name not in waiting},
         undrained={name: survey for name, survey in facts.undrained.items() if name not in waiting},
     )

@@ -1,6 +1,7 @@
 """Check that a workflow controller picks up the runs: by its namespace, and by its instance ID."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
@@ -9,8 +10,8 @@ from guards.kube.ports import Object
 from guards.shared.naming import INSTANCE_LABEL, WORKFLOW_TEMPLATE
 from workflows.doctor.checks.installed import GRANT
 from workflows.doctor.checks.programs import ARGO_RELEASES, release, running
-from workflows.doctor.collect import trigger_parts
 from workflows.doctor.controllers import IMAGE, Controller, config_map_of, managed_namespace
+from workflows.doctor.expected import trigger_parts
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import CONFIG_MAP, CRON_WORKFLOW, SENSOR
 from workflows.doctor.rows import Mark, Row, bad, good, unknown
@@ -21,28 +22,45 @@ from workflows.submission.workflow import APPLY
 EXPORT = "capi-rollout export"
 
 
+class _Starter(NamedTuple):
+    """An applied object from which Workflows are started."""
+
+    owner: Object
+    labelled: Object
+    """The part of it that carries the instance ID."""
+    apply_command: str
+
+
 def controller(facts: Facts) -> Iterator[Row]:
     """Check the version and readiness of the controller that is responsible for the runs."""
-    served, argo = facts.version(WORKFLOW), facts.site.argo
-    ours, others = responsible(facts), running(facts, IMAGE)
-    if others and not ours:
-        wanted = f"argo.namespace {argo.namespace} and {_instance(argo.instance_id, 'argo.instanceID')}"
-        reasons = "; ".join(f"{describe(each)} {_mismatch(facts, each)}" for each in others)
-        yield bad(f"no controller picks up runs with {wanted}: {reasons}", f"edit argo in rollout.yaml, then {EXPORT}")
+    served = facts.version(WORKFLOW)
+    deployments = [candidate.deployment for candidate in responsible(facts)]
+    if running(facts, IMAGE) and not deployments:
+        yield _none_responsible(facts)
         return
-    row = release([each.deployment for each in ours], IMAGE, served)
-    ready = [describe(each.deployment) for each in ours if _is_ready(each.deployment)]
+    row = release(deployments, IMAGE, served)
+    ready = [describe(deployment) for deployment in deployments if _is_ready(deployment)]
     if row.mark is Mark.GOOD and len(ready) > 1:
         row = unknown(f"{' and '.join(ready)} all pick up the runs; separate controllers do not share mutexes")
-    untested = [*_untested(ours[0].deployment)] if ours else []
-    if row.mark is not Mark.GOOD or not untested:
+    # The warning about an untested release replaces a pass, but hides no other problem.
+    warnings = list(_warn_if_untested(deployments[0])) if deployments else []
+    if row.mark is not Mark.GOOD or not warnings:
         yield row
-    yield from untested
+    yield from warnings
 
 
-def _untested(deployment: Object) -> Iterator[Row]:
+def _none_responsible(facts: Facts) -> Row:
+    argo = facts.site.argo
+    wanted = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
+    reasons = [f"{describe(deployment)} {_mismatch(facts, deployment)}" for deployment in running(facts, IMAGE)]
+    seen = f"no controller picks up runs with {wanted}: {'; '.join(reasons)}"
+    return bad(seen, f"edit argo in rollout.yaml, then {EXPORT}")
+
+
+def _warn_if_untested(deployment: Object) -> Iterator[Row]:
     """Warn about a later minor release, which may change how Argo runs steps."""
-    version, tested = version_of(deployment, IMAGE), ARGO_RELEASES[-1][:2]
+    version = version_of(deployment, IMAGE)
+    tested = ARGO_RELEASES[-1][:2]
     if version and version[:2] > tested:
         seen = f"{describe(deployment)} runs {dotted(version)}, but the newest tested release is {dotted(tested)}"
         yield unknown(f"{seen}; upgrade capi-rollout, or first roll a cluster that you can spare", "capi-rollout drill")
@@ -53,16 +71,17 @@ def responsible(facts: Facts) -> list[Controller]:
 
     Raises KubeError if none is found and some controller's settings could not be read.
     """
-    found, errors = [], []
+    controllers = []
+    errors = []
     for deployment in sorted(running(facts, IMAGE), key=_is_ready, reverse=True):
         try:
             if not _mismatch(facts, deployment):
-                found.append(_controller(facts, deployment))
+                controllers.append(_controller(facts, deployment))
         except KubeError as error:
             errors.append(error)
-    if errors and not found:
+    if errors and not controllers:
         raise errors[0]
-    return found
+    return controllers
 
 
 def _is_ready(deployment: Object) -> bool:
@@ -83,31 +102,38 @@ def _mismatch(facts: Facts, deployment: Object) -> str:
     if namespace not in ("", argo.namespace):
         return f"watches only namespace {namespace}"
     instance_id = _controller(facts, deployment).instance_id
-    return "" if instance_id == (argo.instance_id or "") else f"has {_instance(instance_id, 'instanceID')}"
+    return "" if instance_id == (argo.instance_id or "") else f"has {_describe_instance(instance_id, 'instanceID')}"
 
 
-def _instance(instance_id: str | None, key: str) -> str:
+def _describe_instance(instance_id: str | None, key: str) -> str:
     return f"{key} {instance_id}" if instance_id else f"no {key}"
 
 
 def labels(facts: Facts) -> Iterator[Row]:
     """Check that the applied WorkflowTemplate, Sensors and CronWorkflow carry the configured Argo instance ID."""
-    site, namespace = facts.site, facts.site.argo.namespace
-    starters: list[tuple[Object, Object, str]] = []
-    if template := facts.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE):
-        starters.append((template, template, APPLY))
-    sensors = (facts.get(kind, site.trigger_namespace, name) for kind, name in trigger_parts(site) if kind is SENSOR)
-    for sensor in filter(None, sensors if site.events.enabled else ()):
-        runs = (mapping(each, "template", "k8s", "source", "resource") for each in items(sensor, "spec", "triggers"))
-        starters += [(sensor, run, GRANT) for run in runs]
-    if site.backstop and (cron := facts.get(CRON_WORKFLOW, namespace, BACKSTOP)):
-        starters.append((cron, cron, GRANT))
-    wanted = _instance(site.argo.instance_id, "argo.instanceID")
-    stale = dict.fromkeys(
-        bad(f"{describe(owner)} has {_instance(found, 'instance ID')}, rollout.yaml {wanted}", f"{EXPORT} && {apply}")
-        for owner, labelled, apply in starters
-        if (found := label(labelled, INSTANCE_LABEL)) != site.argo.instance_id
-    )
-    yield from stale
+    configured = facts.site.argo.instance_id
+    wanted = _describe_instance(configured, "argo.instanceID")
+    starters = list(_starters(facts))
+    stale = []
+    for starter in starters:
+        applied = label(starter.labelled, INSTANCE_LABEL)
+        if applied != configured:
+            seen = f"{describe(starter.owner)} has {_describe_instance(applied, 'instance ID')}, rollout.yaml {wanted}"
+            stale.append(bad(seen, f"{EXPORT} && {starter.apply_command}"))
+    yield from dict.fromkeys(stale)  # the triggers of one Sensor give the same row
     if starters and not stale:
         yield good(wanted)
+
+
+def _starters(facts: Facts) -> Iterator[_Starter]:
+    site = facts.site
+    if template := facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE):
+        yield _Starter(template, template, APPLY)
+    if site.events.enabled:
+        sensor_names = [name for kind, name in trigger_parts(site) if kind is SENSOR]
+        for name in sensor_names:
+            sensor = facts.get(SENSOR, site.trigger_namespace, name) or {}
+            for trigger in items(sensor, "spec", "triggers"):
+                yield _Starter(sensor, mapping(trigger, "template", "k8s", "source", "resource"), GRANT)
+    if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP)):
+        yield _Starter(cron, cron, GRANT)

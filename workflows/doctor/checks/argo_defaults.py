@@ -1,6 +1,7 @@
 """Check for workflow controller settings that affect runs and that the WorkflowTemplate cannot override."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import at, describe, items, mapping, text, whole
@@ -15,8 +16,13 @@ from workflows.doctor.rows import Mark, Row, bad, good, unknown
 from workflows.submission.workflow import APPLY
 
 PINNED = {
-    *("onExit", "ttlStrategy", "podGC", "artifactGC"),
-    *("retryStrategy", "templateDefaults", "automountServiceAccountToken"),
+    "onExit",
+    "ttlStrategy",
+    "podGC",
+    "artifactGC",
+    "retryStrategy",
+    "templateDefaults",
+    "automountServiceAccountToken",
 }
 """The Workflow spec fields that our WorkflowTemplate sets explicitly, so that Argo's `workflowDefaults` do not apply.
 
@@ -24,15 +30,33 @@ A WorkflowTemplate exported by an earlier release still inherits them from `work
 """
 
 WITHOUT_EFFECT = {
-    *("activeDeadlineSeconds", "automountServiceAccountToken", "daemon", "failFast", "retryStrategy"),
-    *("serviceAccountName", "timeout", "container", "containerSet", "dag", "data", "http", "plugin", "resource"),
-    *("annotations", "metadata", "name", "parallelism", "priorityClassName", "schedulerName"),
+    "activeDeadlineSeconds",
+    "automountServiceAccountToken",
+    "daemon",
+    "failFast",
+    "retryStrategy",
+    "serviceAccountName",
+    "timeout",
+    "container",
+    "containerSet",
+    "dag",
+    "data",
+    "http",
+    "plugin",
+    "resource",
+    "annotations",
+    "metadata",
+    "name",
+    "parallelism",
+    "priorityClassName",
+    "schedulerName",
 }
 """Fields of Argo's `templateDefaults` that are harmless: the WorkflowTemplate overrides them, they apply to other
 template types, or they cannot change a run's result.
 """
 
-OFFLOAD, COMPRESSION = "ALWAYS_OFFLOAD_NODE_STATUS", "WORKFLOW_COMPRESSION_ALGORITHM"
+OFFLOAD = "ALWAYS_OFFLOAD_NODE_STATUS"
+COMPRESSION = "WORKFLOW_COMPRESSION_ALGORITHM"
 
 _QUEUES = "can queue a run behind other Workflows; in watch mode machines then move unsupervised"
 _NO_START = "prevents any step from starting"
@@ -44,10 +68,18 @@ _SECURE = (
 )
 _NOT_EVALUATED = "changes the steps; doctor does not evaluate its effect"
 
-Effect = tuple[Mark, str, str]
-"""A finding about an Argo controller setting: its severity, the setting's path, and a description of its effect on
-runs.
-"""
+_FATAL_TEMPLATE_DEFAULTS = {
+    "memoize": "reuses the result of an earlier run",
+    "inputs": "adds inputs that the steps reject",
+}
+
+
+class Effect(NamedTuple):
+    """What a setting of the workflow controller does to runs."""
+
+    mark: Mark
+    path: str
+    description: str
 
 
 def defaults(facts: Facts) -> Iterator[Row]:
@@ -59,20 +91,22 @@ def defaults(facts: Facts) -> Iterator[Row]:
     namespace, name = config_map_of(controller.deployment)
     spec = mapping(controller.section("workflowDefaults"), "spec")
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE) or {}
-    rows = [
-        Row(mark, f"{path} {effect}", f"kubectl -n {namespace} edit configmap {name}")
-        for mark, path, effect in (*_of_controller(controller), *_of_workflow_defaults(spec, template))
-    ]
-    rows += _of_environment(controller)
-    if template and not text(template, "spec", "onExit") and (fields := sorted(PINNED & spec.keys())):
+
+    edit = f"kubectl -n {namespace} edit configmap {name}"
+    effects = [*_check_controller(controller), *_check_workflow_defaults(spec, template)]
+    rows = [Row(effect.mark, f"{effect.path} {effect.description}", edit) for effect in effects]
+    rows += _check_environment(controller)
+    fields = sorted(PINNED & spec.keys())
+    # Every release that pins these fields sets `onExit`.
+    if template and not text(template, "spec", "onExit") and fields:
         seen = f"{describe(template)} is from an earlier release and inherits the default {', '.join(fields)}"
         rows.insert(0, bad(seen, f"{EXPORT} && {APPLY}"))
-    replaced = text(spec, "onExit") or mapping(spec, "hooks", "exit")
-    note = "; the default exit handler does not run for rollouts" if replaced else ""
+    has_exit_handler = text(spec, "onExit") or mapping(spec, "hooks", "exit")
+    note = "; the default exit handler does not run for rollouts" if has_exit_handler else ""
     yield from rows or [good(f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention{note}")]
 
 
-def _of_environment(controller: Controller) -> Iterator[Row]:
+def _check_environment(controller: Controller) -> Iterator[Row]:
     """Flag Argo controller environment variables that keep the report step from reading a Workflow's `status.nodes`.
 
     ALWAYS_OFFLOAD_NODE_STATUS moves that field out of the Workflow. WORKFLOW_COMPRESSION_ALGORITHM can select a format
@@ -86,45 +120,52 @@ def _of_environment(controller: Controller) -> Iterator[Row]:
         yield unknown(f"{COMPRESSION} is not gzip, so a run above 1 MiB fails unreported", f"{unset} {COMPRESSION}-")
 
 
-def _of_controller(controller: Controller) -> Iterator[Effect]:
+def _check_controller(controller: Controller) -> Iterator[Effect]:
     if controller.setting("retentionPolicy") is not None:
         policy = controller.section("retentionPolicy")
-        if never := [phase for phase in ("completed", "failed", "errored") if not whole(policy, phase)]:
-            yield Mark.BAD, "retentionPolicy", f"keeps no {' or '.join(never)} Workflows, so their outcome is lost"
+        phases = [phase for phase in ("completed", "failed", "errored") if not whole(policy, phase)]
+        if phases:
+            yield Effect(
+                Mark.BAD, "retentionPolicy", f"keeps no {' or '.join(phases)} Workflows, so their outcome is lost"
+            )
         else:
-            yield Mark.UNKNOWN, "retentionPolicy", f"can delete a run before {RUN_KEPT.days} days have passed"
+            yield Effect(Mark.UNKNOWN, "retentionPolicy", f"can delete a run before {RUN_KEPT.days} days have passed")
     for name in ("parallelism", "namespaceParallelism"):
         if controller.setting(name):
-            yield Mark.UNKNOWN, name, _QUEUES
+            yield Effect(Mark.UNKNOWN, name, _QUEUES)
     if controller.section("artifactRepository").get("archiveLogs"):
-        yield Mark.UNKNOWN, "artifactRepository.archiveLogs", _UPLOADS
+        yield Effect(Mark.UNKNOWN, "artifactRepository.archiveLogs", _UPLOADS)
     restrictions = {str(key).lower(): value for key, value in controller.section("workflowRestrictions").items()}
     if restrictions.get("templatereferencing") == "Secure":
-        yield Mark.UNKNOWN, "workflowRestrictions.templateReferencing", _SECURE
+        yield Effect(Mark.UNKNOWN, "workflowRestrictions.templateReferencing", _SECURE)
 
 
-def _of_workflow_defaults(spec: Object, template: Object) -> Iterator[Effect]:
-    found = (*_of_spec(spec), *_name_clashes(spec, template), *_of_steps(spec), *_of_rounds(spec, template))
-    for mark, path, effect in found:
-        yield mark, f"workflowDefaults.spec.{path}", effect
+def _check_workflow_defaults(spec: Object, template: Object) -> Iterator[Effect]:
+    effects = (*_check_spec(spec), *_name_clashes(spec, template), *_check_steps(spec), *_check_rounds(spec, template))
+    for effect in effects:
+        yield effect._replace(path=f"workflowDefaults.spec.{effect.path}")
 
 
-def _of_spec(spec: Object) -> Iterator[Effect]:
+def _check_spec(spec: Object) -> Iterator[Effect]:
     if text(spec, "shutdown"):
-        yield Mark.BAD, "shutdown", "stops every run"
+        yield Effect(Mark.BAD, "shutdown", "stops every run")
     if whole(spec, "parallelism") == 0:
-        yield Mark.BAD, "parallelism", _NO_START
+        yield Effect(Mark.BAD, "parallelism", _NO_START)
     for name in sorted(mapping(spec, "hooks").keys() - {"exit"}):
-        yield Mark.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_WRONG_STATUS}"
+        yield Effect(Mark.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_WRONG_STATUS}")
     if "status" in str(spec.get("metrics")):
-        yield Mark.UNKNOWN, "metrics", _WRONG_STATUS
+        yield Effect(Mark.UNKNOWN, "metrics", _WRONG_STATUS)
     if spec.get("podDisruptionBudget") is not None:
-        yield Mark.UNKNOWN, "podDisruptionBudget", "can block the drain that a step waits for in a self-managed cluster"
+        yield Effect(
+            Mark.UNKNOWN, "podDisruptionBudget", "can block the drain that a step waits for in a self-managed cluster"
+        )
     effects = {"synchronization": _QUEUES, "archiveLogs": _UPLOADS, "podSpecPatch": _NOT_EVALUATED}
-    yield from ((Mark.UNKNOWN, name, effect) for name, effect in effects.items() if spec.get(name))
+    for name, description in effects.items():
+        if spec.get(name):
+            yield Effect(Mark.UNKNOWN, name, description)
 
 
-def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
+def _check_rounds(spec: Object, template: Object) -> Iterator[Effect]:
     """Report a problem if Argo's workflow defaults set `parallelism` to 1.
 
     In enforce mode, the pods that run hooks and show each machine's progress must run at the same time as the pod that
@@ -132,7 +173,7 @@ def _of_rounds(spec: Object, template: Object) -> Iterator[Effect]:
     """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
         if whole(spec, *path) == 1 and ROUNDS in _names(template, "spec", "templates"):
-            yield Mark.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more"
+            yield Effect(Mark.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more")
 
 
 def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
@@ -142,21 +183,23 @@ def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
     handler's input of the same name.
     """
     for name in sorted(_names(spec, "templates") & _names(template, "spec", "templates")):
-        yield Mark.BAD, f"templates[{name}]", "is merged into the step of the same name"
+        yield Effect(Mark.BAD, f"templates[{name}]", "is merged into the step of the same name")
     for name in sorted(_names(spec, "arguments", "parameters") & {knob.name for knob in KNOBS if knob.own}):
-        yield Mark.BAD, f"arguments.parameters[{name}]", "overrides the report's input of the same name"
+        yield Effect(Mark.BAD, f"arguments.parameters[{name}]", "overrides the report's input of the same name")
 
 
 def _names(owner: Object, *path: str) -> set[str]:
-    return {text(each, "name") for each in items(owner, *path)}
+    return {text(entry, "name") for entry in items(owner, *path)}
 
 
-def _of_steps(spec: Object) -> Iterator[Effect]:
+def _check_steps(spec: Object) -> Iterator[Effect]:
     steps = mapping(spec, "templateDefaults")
-    fatal = {"memoize": "reuses the result of an earlier run", "inputs": "adds inputs that the steps reject"}
     for name in sorted(map(str, steps.keys() - WITHOUT_EFFECT)):
-        yield Mark.BAD if name in fatal else Mark.UNKNOWN, f"templateDefaults.{name}", fatal.get(name, _NOT_EVALUATED)
+        if name in _FATAL_TEMPLATE_DEFAULTS:
+            yield Effect(Mark.BAD, f"templateDefaults.{name}", _FATAL_TEMPLATE_DEFAULTS[name])
+        else:
+            yield Effect(Mark.UNKNOWN, f"templateDefaults.{name}", _NOT_EVALUATED)
     if whole(steps, "parallelism") == 0:
-        yield Mark.BAD, "templateDefaults.parallelism", _NO_START
+        yield Effect(Mark.BAD, "templateDefaults.parallelism", _NO_START)
     if at(steps, "retryStrategy", "affinity") is not None:
-        yield Mark.UNKNOWN, "templateDefaults.retryStrategy.affinity", "can leave a retried step without a Node"
+        yield Effect(Mark.UNKNOWN, "templateDefaults.retryStrategy.affinity", "can leave a retried step without a Node")

@@ -8,7 +8,9 @@ from workflows.doctor.rows import Row, bad, good, unknown
 
 
 def accounts(facts: Facts) -> Iterator[Row]:
-    rows = [row for each in facts.access for row in _rows(each, enforced=facts.site.enforces(each.cluster))]
+    rows: list[Row] = []
+    for access in facts.access:
+        rows += _rows(access, enforced=facts.site.enforces(access.cluster))
     yield from rows or [good("not needed: no cluster is enforced or connected")]
 
 
@@ -19,11 +21,11 @@ def _rows(access: Access, *, enforced: bool) -> Iterator[Row]:
         yield unknown(f"could not be checked: {access.unknown}").about(cluster)
     elif enforced and not access.connected:
         yield unknown(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
-    for each in access.reviews:
-        subject = f"{cluster}: the account in Secret {each.account.secret}"
-        if each.fault:
-            yield bad(f"{subject} {each.fault}", connect)
-        elif each.unknown:
-            yield unknown(f"{subject} could not be reviewed from this machine: {each.unknown}")
+    for review in access.reviews:
+        subject = f"{cluster}: the account in Secret {review.account.secret}"
+        if review.fault:
+            yield bad(f"{subject} {review.fault}", connect)
+        elif review.unknown:
+            yield unknown(f"{subject} could not be reviewed from this machine: {review.unknown}")
         else:
             yield good(f"{subject} has the rights that it needs")

@@ -1,6 +1,4 @@
-"""Checks of the pools that rollout.yaml exempts from the gate: each exists, and the installed admission policy exempts
-the same pools.
-"""
+"""Check that the pools which rollout.yaml exempts from the gate exist, and that the applied policy exempts them."""
 
 from collections.abc import Iterator
 
@@ -22,20 +20,27 @@ def pools(facts: Facts) -> Iterator[Row]:
 
     The pool that the user meant to exempt would still need permits.
     """
-    clusters = [each for each in facts.site.clusters if each.exempt.keys]
-    for cluster in clusters:
-        where, names = f"{cluster.namespace}/{cluster.name}", cluster.exempt.machine_deployments
-        found = facts.all(MACHINE_DEPLOYMENT, cluster.namespace) if names else []
-        known = [text(each, "metadata", "name") for each in found if text(each, "spec", "clusterName") == cluster.name]
-        listing = f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}"
-        rows = [
-            unknown(f"{where} has no MachineDeployment {name}{did_you_mean(name, known)}", listing)
-            for name in names
-            if name not in known
-        ]
-        yield from rows or [good(f"{where}: not gated: {', '.join(cluster.exempt.keys)}")]
+    clusters = [cluster for cluster in facts.site.clusters if cluster.exempt.keys]
     if not clusters:
         yield good("not needed: no pool is exempt")
+    for cluster in clusters:
+        warnings = list(_missing_pools(facts, cluster))
+        yield from warnings
+        if not warnings:
+            yield good(f"{cluster.namespace}/{cluster.name}: not gated: {', '.join(cluster.exempt.keys)}")
+
+
+def _missing_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    if not cluster.exempt.machine_deployments:
+        return  # the MachineDeployments were not read
+    existing = []
+    for pool in facts.all(MACHINE_DEPLOYMENT, cluster.namespace):
+        if text(pool, "spec", "clusterName") == cluster.name:
+            existing.append(text(pool, "metadata", "name"))
+    for name in cluster.exempt.machine_deployments:
+        if name not in existing:
+            seen = f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, existing)}"
+            yield unknown(seen, f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}")
 
 
 def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
@@ -43,9 +48,14 @@ def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
     If they differ, a pool is either not gated at all, or blocked by the gate although no run grants it permits.
     """
-    if policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)):
-        applied = set(read_policy(policy, cluster.name).exempt)
-        for key in sorted(applied.symmetric_difference(cluster.exempt.keys)):
-            seen = "exempts {}, but the config file does not" if key in applied else "holds the exempt pool {}"
-            what = seen.format(f"{key} of {cluster.namespace}/{cluster.name}")
-            yield bad(f"the applied policy {what}", f"capi-rollout export && {GRANT}")
+    policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
+    if not policy:
+        return
+    applied = set(read_policy(policy, cluster.name).exempt)
+    fix = f"capi-rollout export && {GRANT}"
+    for key in sorted(applied.symmetric_difference(cluster.exempt.keys)):
+        pool = f"{key} of {cluster.namespace}/{cluster.name}"
+        if key in applied:
+            yield bad(f"the applied policy exempts {pool}, but the config file does not", fix)
+        else:
+            yield bad(f"the applied policy holds the exempt pool {pool}", fix)

@@ -1,6 +1,4 @@
-"""Checks for enforce mode: the admission gate is installed and enforcing, no manual override is open, and no unneeded
-policy binding remains.
-"""
+"""Check that the admission gate is in effect, that no override is open, and that no binding is left over."""
 
 from collections.abc import Callable, Iterator
 
@@ -63,13 +61,15 @@ def _name(cluster: Cluster) -> str:
 
 
 def policy(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Check that the policy and its binding exist, and exempt the configured pools."""
     names = {POLICY: policy_name(cluster.namespace), BINDING: binding_name(cluster.namespace, cluster.name)}
     try:
         missing = [f"{kind} {name}" for kind, name in names.items() if facts.get(kind, EVERYWHERE, name) is None]
     except NotServed:
         yield bad(f"{POLICY} v1 is not served: enforce mode needs Kubernetes 1.30 or newer", "kubectl version")
     else:
-        yield from (bad(f"{each} does not exist", GRANT) for each in missing)
+        for subject in missing:
+            yield bad(f"{subject} does not exist", GRANT)
         yield from policy_matches(facts, cluster)
 
 
@@ -80,17 +80,22 @@ def namespace_label(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Check that the applied WorkflowTemplate has the cluster in enforce mode too."""
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE)
+    if not template:
+        return  # the check `template` reports that
     export = f"capi-rollout export && {APPLY}"
     try:
-        values = template and applied_values(template, cluster.namespace, cluster.name, facts.config_maps.get)
-        if template and values and values.get("enforce") != "true":
-            yield bad(f"{describe(template)} has {_name(cluster)} in watch mode, so no run grants permits", export)
+        values = applied_values(template, cluster.namespace, cluster.name, facts.config_maps.get)
     except BadInput as error:
         yield bad(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", export)
+        return
+    if values and values.get("enforce") != "true":
+        yield bad(f"{describe(template)} has {_name(cluster)} in watch mode, so no run grants permits", export)
 
 
 def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Report whether the policy rejected the dry-run probe."""
     proof = facts.proof(cluster)
     apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
     state = "live for workers only" if _known_gap(facts, cluster) else "live"
@@ -106,7 +111,7 @@ def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     elif proof.needs_export:
         yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"capi-rollout export && {apply}")
     else:
-        yield bad(f"{_name(cluster)} is not live: {proof.reason}", _install_permit(facts, cluster))
+        yield bad(f"{_name(cluster)} is not live: {proof.reason}", _permit_install_command(facts, cluster))
 
 
 def _known_gap(facts: Facts, cluster: Cluster) -> Gap | None:
@@ -120,7 +125,7 @@ def _permit(facts: Facts, cluster: Cluster) -> Object | None:
     return facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
 
 
-def _install_permit(facts: Facts, cluster: Cluster) -> str:
+def _permit_install_command(facts: Facts, cluster: Cluster) -> str:
     try:
         return "" if _permit(facts, cluster) else GRANT
     except NotServed:
@@ -132,12 +137,15 @@ def leftovers(facts: Facts) -> Iterator[Row]:
 
     The binding would block the cluster's rollouts forever, because runs in watch mode grant no permits.
     """
-    names, site = (binding_name, protection.binding_name), facts.site
-    watched = {name(c.namespace, c.name): c for c in site.clusters if not site.enforces(c) for name in names}
+    watched = {}
+    for cluster in facts.site.clusters:
+        if not facts.site.enforces(cluster):
+            watched[binding_name(cluster.namespace, cluster.name)] = cluster
+            watched[protection.binding_name(cluster.namespace, cluster.name)] = cluster
     try:
         left = [name for name in watched if facts.get(BINDING, EVERYWHERE, name)]
     except NotServed:
-        left = []
+        left = []  # this Kubernetes is too old to have bindings
     for name in left:
         seen = f"{_name(watched[name])} is in watch mode but still has a binding; deleting it releases all held pools"
         yield bad(seen, f"kubectl delete {BINDING.name.lower()} {name}")
@@ -146,15 +154,16 @@ def leftovers(facts: Facts) -> Iterator[Row]:
 
 
 def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    active = [each for each in parse_gate(_permit(facts, cluster) or {}).overrides if _admits(facts, cluster, each)]
     close = cli_hint("gate close", cluster.name, cluster.namespace)
-    rows = [
-        bad(f"{each.kind} {each.name} was opened{each.until} by {each.by}: {each.reason}", close) for each in active
-    ]
+    rows = []
+    for override in parse_gate(_permit(facts, cluster) or {}).overrides:
+        if _is_in_effect(facts, cluster, override):
+            seen = f"{override.kind} {override.name} was opened{override.until} by {override.by}: {override.reason}"
+            rows.append(bad(seen, close))
     yield from rows or [good(f"{_name(cluster)}: none is open")]
 
 
-def _admits(facts: Facts, cluster: Cluster, override: Override) -> bool:
+def _is_in_effect(facts: Facts, cluster: Cluster, override: Override) -> bool:
     """Return whether an operator's override of the gate is still in effect.
 
     An override for a single machine ends once that Machine is being deleted. If it names a MachineSet, it ends once the
@@ -163,9 +172,9 @@ def _admits(facts: Facts, cluster: Cluster, override: Override) -> bool:
     if override.expires_at and override.expires_at <= facts.now:
         return False
     kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
-    return kind is None or any(
-        text(each, "metadata", "name") == override.name
-        and not text(each, "metadata", "deletionTimestamp")
-        and override.generation in (None, whole(each, "metadata", "generation"))
-        for each in facts.all(kind, cluster.namespace)
-    )
+    if kind is None:
+        return True
+    for target in facts.all(kind, cluster.namespace):
+        if text(target, "metadata", "name") == override.name and not text(target, "metadata", "deletionTimestamp"):
+            return override.generation in (None, whole(target, "metadata", "generation"))
+    return False

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from guards.kube.access import CLAIM
 from guards.kube.fields import mapping, text
 from guards.kube.ports import Object
-from workflows.doctor.collect import hook_needs
+from workflows.doctor.expected import hook_needs
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVERYWHERE, STORAGE_CLASS
 from workflows.doctor.rows import Row, bad, good, unknown
@@ -13,32 +13,37 @@ from workflows.manifests.hook_needs import Need
 
 
 def claims_and_secrets(facts: Facts) -> Iterator[Row]:
-    rows = [_row(facts, hook, need) for hook, need in hook_needs(facts.site, facts.single)]
+    rows = [_check_need(facts, hook, need) for hook, need in hook_needs(facts.site, facts.single)]
     yield from rows or [good("not needed: no applied hook uses a claim or a Secret of yours")]
 
 
-def _row(facts: Facts, hook: str, need: Need) -> Row:
+def _check_need(facts: Facts, hook: str, need: Need) -> Row:
     namespace = facts.site.argo.namespace
     subject = f"hook {hook}: {need.kind.name} {namespace}/{need.name}"
     describe = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
     if need.kind is not CLAIM and need.name in facts.awaited_secrets:
         return good(f"{subject} is left to `connect`")
-    if (found := facts.get(need.kind, namespace, need.name)) is None:
+    resource = facts.get(need.kind, namespace, need.name)
+    if resource is None:
         return bad(f"{subject} does not exist", f"kubectl -n {namespace} get {need.kind.plural}")
-    if need.key and need.key not in mapping(found, "data"):
+    if need.key and need.key not in mapping(resource, "data"):
         return bad(f"{subject} has no key {need.key}", describe)
     if need.kind is not CLAIM:
-        return good(f"{subject} {f'has the key {need.key}' if need.key else 'exists'}")
-    if (phase := text(found, "status", "phase") or "Pending") == "Bound":
+        return good(f"{subject} has the key {need.key}" if need.key else f"{subject} exists")
+
+    phase = text(resource, "status", "phase") or "Pending"
+    if phase == "Bound":
         return good(f"{subject} is bound")
-    if phase == "Pending" and _waits_for_a_pod(facts, found):
+    if phase == "Pending" and _waits_for_a_pod(facts, resource):
         return unknown(f"{subject} is bound only when a pod uses it", describe)
     return bad(f"{subject} is {phase}, so the hook's pod cannot start", describe)
 
 
 def _waits_for_a_pod(facts: Facts, claim: Object) -> bool:
-    name = text(claim, "spec", "storageClassName")
-    return bool(name) and any(
-        (text(each, "metadata", "name"), text(each, "volumeBindingMode")) == (name, "WaitForFirstConsumer")
-        for each in facts.all(STORAGE_CLASS, EVERYWHERE)
-    )
+    class_name = text(claim, "spec", "storageClassName")
+    if not class_name:
+        return False
+    for storage_class in facts.all(STORAGE_CLASS, EVERYWHERE):
+        if text(storage_class, "metadata", "name") == class_name:
+            return text(storage_class, "volumeBindingMode") == "WaitForFirstConsumer"
+    return False

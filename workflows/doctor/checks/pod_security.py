@@ -26,10 +26,10 @@ def admitted(facts: Facts) -> Iterator[Row]:
     if facts.get(NAMESPACE, EVERYWHERE, name) is None:
         yield unknown(f"namespace {name} does not exist, so its labels are unknown")
     elif mode := _restricting_mode(facts, name):
-        yield from _executor(facts, f"namespace {name} has {LABEL}/{mode}=restricted", enforced=mode == "enforce")
+        yield from _check_executor(facts, f"namespace {name} has {LABEL}/{mode}=restricted", enforced=mode == "enforce")
     else:
         yield good(f"not needed: no label of namespace {name} asks for restricted (a cluster's default is not visible)")
-    yield from _event_bus(facts)
+    yield from _check_event_bus(facts)
 
 
 def _restricting_mode(facts: Facts, name: str) -> str:
@@ -41,36 +41,43 @@ def _restricting_mode(facts: Facts, name: str) -> str:
     return ""
 
 
-def _event_bus(facts: Facts) -> Iterator[Row]:
+def _check_event_bus(facts: Facts) -> Iterator[Row]:
     """Report a generated EventBus that runs as root. A context that the user patched in counts too."""
-    site, bus = facts.site, facts.site.events.event_bus
+    site = facts.site
+    bus = site.events.event_bus
     if not site.has_trigger or bus.jetstream is None or bus.jetstream.restricted:
         return
     namespace = site.trigger_namespace
     mode = _restricting_mode(facts, namespace)
-    if mode and not mapping(facts.get(EVENT_BUS, namespace, bus.name) or {}, "spec", "jetstream", "securityContext"):
+    if not mode:
+        return
+    applied = facts.get(EVENT_BUS, namespace, bus.name) or {}
+    if not mapping(applied, "spec", "jetstream", "securityContext"):
         seen = f"namespace {namespace} has {LABEL}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
         fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT}"
         yield bad(f"{seen}, so its next pods are refused", fix) if mode == "enforce" else unknown(seen, fix)
 
 
-def _executor(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
-    if not (controllers := responsible(facts)):
+def _check_executor(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
+    controllers = responsible(facts)
+    if not controllers:
         yield unknown(f"{level}; no Deployment runs a controller for the runs, so executor.securityContext is unknown")
-    for each in controllers:
-        where, config_map = config_map_of(each.deployment)
-        setting = f"executor.securityContext in ConfigMap {where}/{config_map}"
-        if not (faults := ", ".join(_faults(mapping(each.section("executor"), "securityContext")))):
+    for controller in controllers:
+        namespace, config_map = config_map_of(controller.deployment)
+        setting = f"executor.securityContext in ConfigMap {namespace}/{config_map}"
+        context = mapping(controller.section("executor"), "securityContext")
+        faults = ", ".join(_faults(context))
+        if not faults:
             yield good(f"{level}, which {setting} meets")
             continue
         seen = f"{level}, but {setting} {faults}"
         fix = (
-            f"kubectl -n {where} edit configmap {config_map}  # or in the Helm values; "
+            f"kubectl -n {namespace} edit configmap {config_map}  # or in the Helm values; "
             f"executor: {json.dumps({'securityContext': container_context()})}"
         )
         if not enforced:
             yield unknown(f"{seen}, so Argo's containers violate it", fix)
-        elif mapping(each.section("workflowDefaults"), "spec").get("podSpecPatch"):
+        elif mapping(controller.section("workflowDefaults"), "spec").get("podSpecPatch"):
             yield unknown(f"{seen}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
         else:
             yield bad(f"{seen}, so every pod of a run is refused, also the one that notifies", fix)

@@ -16,7 +16,7 @@ from workflows.site.storage_expansion import entries_of
 CAPI = "cluster-api-controller"
 ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))
 """The oldest supported patch of each minor release of Argo Workflows. The last one is the newest that was tested."""
-LEAST: dict[str, tuple[Version, ...]] = {
+OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
     CAPI: ((1, 11, 0),),  # in older releases, the next worker may be deleted before the new one is reported
     "workflow-controller": ARGO_RELEASES,
     "argo-events": ((1, 9, 6),),
@@ -42,44 +42,50 @@ def gates(facts: Facts) -> Iterator[Row]:
 
     Otherwise the provider's machines wait for an update that the core never performs. Warn if they meet storage.
     """
-    core, images = running(facts, CAPI), dict.fromkeys(each.image for each in facts.adapters)
+    core = running(facts, CAPI)
+    images = dict.fromkeys(adapter.image for adapter in facts.adapters)
     if not images:
         yield good("not needed: no cluster has a supported control plane")
     for image in images:
         provider = running(facts, image)
-        if not core or not provider:
-            yield unknown(f"no Deployment runs {image if core else CAPI}, so its feature gates are unknown")
-        elif enables(provider[0], IN_PLACE) and not (enables(core[0], IN_PLACE) and enables(core[0], "RuntimeSDK")):
-            yield bad(
-                f"{IN_PLACE} is on in {describe(provider[0])}, but it or RuntimeSDK is off in {describe(core[0])}"
-            )
+        if core and provider:
+            yield _compare_gates(core[0], provider[0])
         else:
-            yield good(f"{IN_PLACE} is {'on' if enables(provider[0], IN_PLACE) else 'off'} in {describe(provider[0])}")
-    stored = [f"{each.namespace}/{each.name}" for each in facts.site.clusters if entries_of(facts.site, each)]
-    if stored and core and enables(core[0], IN_PLACE):
-        yield unknown(f"{IN_PLACE} is on in {describe(core[0])}, and storage is set for {few(stored)}. {UNDRAINED}")
+            yield unknown(f"no Deployment runs {image if core else CAPI}, so its feature gates are unknown")
+
+    site = facts.site
+    with_storage = [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if entries_of(site, cluster)]
+    if with_storage and core and enables(core[0], IN_PLACE):
+        seen = f"{IN_PLACE} is on in {describe(core[0])}, and storage is set for {few(with_storage)}"
+        yield unknown(f"{seen}. {UNDRAINED}")
 
 
-def release(found: list[Object], image: str, served: str) -> Row:
-    """Check that a controller is ready and has a supported version.
+def _compare_gates(core: Object, provider: Object) -> Row:
+    if not enables(provider, IN_PLACE):
+        return good(f"{IN_PLACE} is off in {describe(provider)}")
+    if enables(core, IN_PLACE) and enables(core, "RuntimeSDK"):
+        return good(f"{IN_PLACE} is on in {describe(provider)}")
+    return bad(f"{IN_PLACE} is on in {describe(provider)}, but it or RuntimeSDK is off in {describe(core)}")
 
-    `found` holds the Deployments that run its `image`. Only the first one is checked.
-    """
-    if not found:
+
+def release(deployments: list[Object], image: str, served: str) -> Row:
+    """Check that the first of the Deployments that run `image` is ready, and has a supported version."""
+    if not deployments:
         return unknown(f"served at {served}; no Deployment runs {image}, so its version is unknown")
-    version = version_of(found[0], image)
+    deployment = deployments[0]
+    version = version_of(deployment, image)
     if version is None:
-        return unknown(f"served at {served}; the image of {describe(found[0])} has no version tag")
+        return unknown(f"served at {served}; the image of {describe(deployment)} has no version tag")
     seen = f"{dotted(version)}, served at {served}"
-    if not _will_do(version, LEAST[image]):
-        return too_old(seen, _upgrade(image, version))
-    return (
-        good(seen) if whole(found[0], "status", "readyReplicas") else bad(f"{seen}; {describe(found[0])} is not ready")
-    )
+    if not _is_supported(version, OLDEST_SUPPORTED[image]):
+        return too_old(seen, _upgrade_advice(image, version))
+    if not whole(deployment, "status", "readyReplicas"):
+        return bad(f"{seen}; {describe(deployment)} is not ready")
+    return good(seen)
 
 
-def _upgrade(image: str, version: Version) -> str:
-    oldest = next(least for least in LEAST[image] if least > version)
+def _upgrade_advice(image: str, version: Version) -> str:
+    oldest = next(least for least in OLDEST_SUPPORTED[image] if least > version)
     if image != CAPI:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
         return f"Upgrade {name} from {dotted(version)} to {dotted(oldest)} or a later patch."
@@ -94,14 +100,17 @@ def _upgrade(image: str, version: Version) -> str:
     return f"Upgrade Cluster API from {dotted(version)} to {target}, with the clusterctl of that release: {command}"
 
 
-def _will_do(version: Version, least: tuple[Version, ...]) -> bool:
+def _is_supported(version: Version, least: tuple[Version, ...]) -> bool:
     """Return whether a version is supported.
 
     `least` lists the oldest supported patch of each minor release; later minor releases also pass.
     """
-    own = [each for each in least if each[:2] == version[:2]]
-    return version >= (own[0] if own else least[-1])
+    for oldest_patch in least:
+        if oldest_patch[:2] == version[:2]:
+            return version >= oldest_patch
+    return version >= least[-1]
 
 
 def running(facts: Facts, image: str) -> list[Object]:
-    return [each for each in facts.all(DEPLOYMENT, EVERYWHERE) if container_of(each, image)]
+    """Return the Deployments that run this image."""
+    return [deployment for deployment in facts.all(DEPLOYMENT, EVERYWHERE) if container_of(deployment, image)]

@@ -36,110 +36,142 @@ def clusters(facts: Facts) -> Iterator[Row]:
     """
     for cluster in facts.site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        found = facts.get(CLUSTER, cluster.namespace, cluster.name)
-        if found is None:
+        live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
+        if live_cluster is None:
             yield bad(f"Cluster {name} does not exist; is {facts.context} the management cluster?")
             continue
         try:
-            yield _control_plane(facts, cluster, found)
+            yield _check_control_plane(facts, cluster, live_cluster)
         except NotServed as error:
             yield bad(f"Cluster {name}: {error}")
 
 
-def _control_plane(facts: Facts, cluster: Cluster, found: Object) -> Row:
-    where, configured = f"{cluster.namespace}/{cluster.name}", facts.site.provider_of(cluster)
-    kind, name = (text(found, "spec", "controlPlaneRef", key) for key in ("kind", "name"))
+def _check_control_plane(facts: Facts, cluster: Cluster, live_cluster: Object) -> Row:
+    where = f"{cluster.namespace}/{cluster.name}"
+    configured = facts.site.provider_of(cluster)
+    kind = text(live_cluster, "spec", "controlPlaneRef", "kind")
+    name = text(live_cluster, "spec", "controlPlaneRef", "name")
     adapter = live_adapter(facts, cluster)
-    live = adapter.provider if adapter else registry.OTHER
-    seen = f"{kind} {name}" if adapter else registry.unsupported(kind) if kind else "no control plane"
-    if live != configured:
-        fix = f"set controlPlaneProvider: {live} {EXPORT}"
+    if adapter:
+        provider = adapter.provider
+        seen = f"{kind} {name}"
+    else:
+        provider = registry.OTHER
+        seen = registry.unsupported(kind) if kind else "no control plane"
+
+    if provider != configured:
+        fix = f"set controlPlaneProvider: {provider} {EXPORT}"
         return bad(f"Cluster {where}: {seen}, but controlPlaneProvider is {configured}", fix)
     if adapter is None:
         submit = f"capi-rollout submit --cluster {where} --scope workers"
         return unknown(f"{where}: {seen}; only its workers are rolled out", submit)
-    named = [each for each in facts.all(adapter.kind, cluster.namespace) if text(each, "metadata", "name") == name]
-    if not named:
+    matches = [pool for pool in facts.all(adapter.kind, cluster.namespace) if text(pool, "metadata", "name") == name]
+    if not matches:
         return bad(f"Cluster {where} has no {seen}")
-    if adapter.labelled and label(named[0], CLUSTER_LABEL) != cluster.name:
+    if adapter.labelled and label(matches[0], CLUSTER_LABEL) != cluster.name:
         return bad(f"Cluster {where} has no {kind} with the label {CLUSTER_LABEL}")
     return good(f"{where}, {seen}")
 
 
 def live_adapter(facts: Facts, cluster: Cluster) -> Adapter | None:
-    """Return the provider adapter that reads this Cluster's actual control-plane kind, or None if the kind is
-    unsupported.
-    """
+    """Return the adapter for the kind of control plane that the Cluster really has, or None if it is unsupported."""
 
-    def served(adapter: Adapter) -> Adapter:
-        facts.all(adapter.kind, cluster.namespace)
+    def require_served(adapter: Adapter) -> Adapter:
+        facts.all(adapter.kind, cluster.namespace)  # raises NotServed
         return adapter
 
-    kind = text(facts.get(CLUSTER, cluster.namespace, cluster.name) or {}, "spec", "controlPlaneRef", "kind")
-    return first_served(registry.of_kind(kind), served) if registry.of_kind(kind) else None
+    live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name) or {}
+    adapters = registry.of_kind(text(live_cluster, "spec", "controlPlaneRef", "kind"))
+    return first_served(adapters, require_served) if adapters else None
 
 
 def talos(facts: Facts) -> Iterator[Row]:
-    used = [each for each in facts.adapters if isinstance(each, Talos)]
+    used = [adapter for adapter in facts.adapters if isinstance(adapter, Talos)]
     for adapter in used:
         yield good(", ".join(f"{kind} {facts.version(kind)}" for kind in adapter.kinds))
     if not used:
         yield good("not needed: no cluster uses them")
     elif image := facts.site.preconditions.talosctl:
-        yield _talosctl(facts, image.tag)
+        yield _check_talosctl(facts, image.tag)
 
 
-def _talosctl(facts: Facts, tag: str) -> Row:
+def _check_talosctl(facts: Facts, tag: str) -> Row:
     """Check that talosctl accepts no key that the bootstrap provider, which parses the patches, does not know."""
-    images = (text(container_of(each, PROVIDER_IMAGE) or {}, "image") for each in running(facts, PROVIDER_IMAGE))
-    provider, own = min(filter(None, map(releases.built_on, images)), default=None), minor(tag)
-    if provider is None or own is None:
-        which = f"talosctl {tag}" if provider else "the bootstrap provider's image"
-        return unknown(f"the Talos version of {which} is unknown, so they are not compared", _DEPLOYMENTS)
-    seen = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.label(provider)}"
-    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.label(provider)} release {EXPORT}"
-    return unknown(f"{seen}, and may refuse a patch that talosctl accepts", fix) if own > provider else good(seen)
+    versions = []
+    for deployment in running(facts, PROVIDER_IMAGE):
+        image = text(container_of(deployment, PROVIDER_IMAGE) or {}, "image")
+        if version := releases.built_on(image):
+            versions.append(version)
+    talosctl_version = minor(tag)
+    if not versions or talosctl_version is None:
+        subject = f"talosctl {tag}" if versions else "the bootstrap provider's image"
+        return unknown(f"the Talos version of {subject} is unknown, so they are not compared", _DEPLOYMENTS)
+
+    oldest = min(versions)
+    seen = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.label(oldest)}"
+    if talosctl_version <= oldest:
+        return good(seen)
+    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.label(oldest)} release {EXPORT}"
+    return unknown(f"{seen}, and may refuse a patch that talosctl accepts", fix)
 
 
 def control_plane_gap(facts: Facts, cluster: Cluster, *, applied: bool) -> Gap | None:
     """Return why the applied policy, or the one to be exported, cannot hold the control plane. Raises KubeError."""
-    site, adapter = facts.site, live_adapter(facts, cluster)
-    item = facts.get(CLUSTER, cluster.namespace, cluster.name)
-    kind, name = (text(item or {}, "spec", "controlPlaneRef", key) for key in ("kind", "name"))
-    pool = Subject(kind or "its control plane", name, Scope.CONTROL_PLANE, (adapter.provider,) if adapter else ())
-    evidence = Evidence(configured=(site.provider_of(cluster),), exempt=cluster.exempt.keys)
-    if item is None:
+    adapter = live_adapter(facts, cluster)
+    live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
+    pool = _control_plane_subject(live_cluster or {}, adapter)
+    evidence = Evidence(configured=(facts.site.provider_of(cluster),), exempt=cluster.exempt.keys)
+    if live_cluster is None:
         return gap_of(pool, replace(evidence, inactive="the Cluster does not exist"))
-    if (gap := gap_of(pool, evidence)) or adapter is None:  # the rest may be unreadable
+
+    # The config file is judged first, because the further evidence may be unreadable.
+    gap = gap_of(pool, evidence)
+    if gap or adapter is None:
         return gap
-    machines = [m for m in facts.all(MACHINE, cluster.namespace) if label(m, CLUSTER_LABEL) == cluster.name]
-    evidence = replace(evidence, annotations=annotations_of(machines), controllers=_running(facts, cluster, adapter))
-    if (account := site.service_account_of(cluster)) and isinstance(adapter.gate, DeleteGate):
-        is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, *account.split("/")) is None
-        evidence = replace(
-            evidence, policy=Policy(account=account, hook=adapter.gate.hook), is_account_missing=is_missing
-        )
-    if applied and (policy := facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))):
-        return gap_of(pool, evidence) or gap_of(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
-    return gap_of(pool, evidence)
+    evidence = _add_provider_evidence(evidence, facts, cluster, adapter)
+    policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)) if applied else None
+    gap = gap_of(pool, evidence)
+    if gap or not policy:
+        return gap
+    return gap_of(pool, replace(evidence, policy=read_policy(policy, cluster.name)))
+
+
+def _control_plane_subject(live_cluster: Object, adapter: Adapter | None) -> Subject:
+    kind = text(live_cluster, "spec", "controlPlaneRef", "kind") or "its control plane"
+    name = text(live_cluster, "spec", "controlPlaneRef", "name")
+    return Subject(kind, name, Scope.CONTROL_PLANE, (adapter.provider,) if adapter else ())
+
+
+def _add_provider_evidence(evidence: Evidence, facts: Facts, cluster: Cluster, adapter: Adapter) -> Evidence:
+    """Add what the Machines and the provider's Deployments show, and the policy that `export` would write."""
+    in_namespace = facts.all(MACHINE, cluster.namespace)
+    machines = [machine for machine in in_namespace if label(machine, CLUSTER_LABEL) == cluster.name]
+    evidence = replace(
+        evidence, annotations=annotations_of(machines), controllers=_controllers(facts, cluster, adapter)
+    )
+    account = facts.site.service_account_of(cluster)
+    if not account or not isinstance(adapter.gate, DeleteGate):
+        return evidence
+    is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, *account.split("/")) is None
+    return replace(evidence, policy=Policy(account=account, hook=adapter.gate.hook), is_account_missing=is_missing)
 
 
 def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    where, adapter = f"{cluster.namespace}/{cluster.name}", facts.site.adapter_of(cluster)
+    """Check that the applied policy holds the cluster's control plane."""
+    where = f"{cluster.namespace}/{cluster.name}"
+    adapter = facts.site.adapter_of(cluster)
     if cluster.exempt.control_plane:
         yield good(f"{where}: not needed, its control plane is exempt")
     elif gap := control_plane_gap(facts, cluster, applied=True):
         yield Row(Mark.BAD if gap.is_fault else Mark.UNKNOWN, str(gap), gap.fix, gap.upgrade).about(where)
     elif adapter:
-        rows = [*controller_rows(adapter, _running(facts, cluster, adapter)), *_applied_account(facts, cluster)]
+        rows = [*controller_rows(adapter, _controllers(facts, cluster, adapter)), *_applied_account(facts, cluster)]
         yield from (row.about(where) for row in rows)
 
 
 def _applied_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    account, policy = (
-        facts.site.service_account_of(cluster),
-        facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)),
-    )
+    account = facts.site.service_account_of(cluster)
+    policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
     if account and policy and read_policy(policy, cluster.name).account != account:
         yield bad(f"the applied policy does not hold ServiceAccount {account}", f"capi-rollout export && {GRANT}")
 
@@ -150,22 +182,22 @@ def of_watched_clusters(facts: Facts) -> Iterator[Row]:
         adapter = facts.site.adapter_of(cluster)
         if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):
             pool = Subject(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
-            gap = gap_of(pool, Evidence(controllers=_running(facts, cluster, adapter)))
+            gap = gap_of(pool, Evidence(controllers=_controllers(facts, cluster, adapter)))
             if gap and gap.upgrade:
                 row = Row(Mark.UNKNOWN, f"{pool} {gap.cause}", gap.fix, gap.upgrade)
                 yield row.about(f"{cluster.namespace}/{cluster.name}")
 
 
-def _running(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
+def _controllers(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
     deployments = provider_deployments(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace)
     return tuple(controller_of(deployment, adapter) for deployment in deployments)
 
 
-def controller_rows(adapter: Adapter, running: tuple[Controller, ...]) -> Iterator[Row]:
+def controller_rows(adapter: Adapter, controllers: tuple[Controller, ...]) -> Iterator[Row]:
     """For a provider without a gap, yield what shows that the gate holds it, or what is missing to show that."""
-    if not running:
+    if not controllers:
         yield unknown(f"no Deployment runs {adapter.image}; it may not be gated")
-    for controller in running:
+    for controller in controllers:
         if isinstance(adapter.gate, DeleteGate) and controller.account:
             yield good(f"{controller.name} runs as {controller.account}")
         elif isinstance(adapter.gate, DeleteGate):

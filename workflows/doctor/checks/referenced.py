@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from guards.kube.fields import items, mapping, text
 from guards.kube.ports import Object
-from workflows.doctor.collect import references
+from workflows.doctor.expected import HookTemplate, references
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests.hooks import accounts_in
@@ -15,17 +15,25 @@ from workflows.site.hooks import RESERVED_ACCOUNTS
 
 
 def templates(facts: Facts) -> Iterator[Row]:
-    for (kind, namespace, name, template), hook in references(facts.site).items():
-        subject = f"hook {hook}: template {template} of {kind.name} {name}"
-        edit = f"kubectl {f'-n {namespace} ' if namespace else ''}edit {kind.resource} {name}"
-        found = facts.get(kind, namespace, name) or {}
-        known = {text(each, "name"): each for each in items(found, "spec", "templates")}
-        if template not in known:
-            yield unknown(f"{subject} does not exist", f"kubectl get {kind.resource} -A")
-        elif ours := sorted(RESERVED_ACCOUNTS.intersection(_accounts(known.pop(template), known))):
-            yield bad(f"{subject} runs as {ours[0]}, which belongs to the orchestrator", edit)
-        else:
-            yield good(f"{subject} exists")
+    for reference, hook in references(facts.site).items():
+        yield _check_reference(facts, reference, hook)
+
+
+def _check_reference(facts: Facts, reference: HookTemplate, hook: str) -> Row:
+    kind, namespace, name = reference.owner
+    subject = f"hook {hook}: template {reference.name} of {kind.name} {name}"
+    owner = facts.get(kind, namespace, name) or {}
+    by_name = {text(template, "name"): template for template in items(owner, "spec", "templates")}
+    if reference.name not in by_name:
+        return unknown(f"{subject} does not exist", f"kubectl get {kind.resource} -A")
+
+    template = by_name.pop(reference.name)
+    reserved = RESERVED_ACCOUNTS.intersection(_accounts(template, by_name))
+    if not reserved:
+        return good(f"{subject} exists")
+    kubectl = f"kubectl -n {namespace}" if namespace else "kubectl"
+    seen = f"{subject} runs as {min(reserved)}, which belongs to the orchestrator"
+    return bad(seen, f"{kubectl} edit {kind.resource} {name}")
 
 
 def _accounts(template: Object, unseen: dict[str, Object]) -> Iterator[str]:
@@ -34,6 +42,11 @@ def _accounts(template: Object, unseen: dict[str, Object]) -> Iterator[str]:
     A further `templateRef` is not followed.
     """
     yield from accounts_in(dict(template))
-    steps = (step for group in template.get("steps") or () for step in group)
-    for call in (*steps, *items(template, "dag", "tasks")):
-        yield from _accounts(unseen.pop(text(call, "template"), mapping(call, "inline")), unseen)
+    calls = []
+    for parallel_steps in template.get("steps") or ():
+        calls += parallel_steps
+    calls += items(template, "dag", "tasks")
+    for call in calls:
+        # Templates may call each other, so each one is taken out when it is visited.
+        callee = unseen.pop(text(call, "template"), mapping(call, "inline"))
+        yield from _accounts(callee, unseen)

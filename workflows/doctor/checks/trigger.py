@@ -1,11 +1,9 @@
-"""Checks that a commit starts a run: the EventBus, Sensor and EventSource are ready, and the last
-change triggered one.
-"""
+"""Check that a commit starts a run: the objects of Argo Events are ready, and the last change triggered one."""
 
 from collections.abc import Iterator
 
 from guards.core.requests.lost_events import ControlPlaneGeneration, Need, judge
-from guards.kube.access import LEASE, WORKFLOW
+from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.errors import KubeError, Malformed
 from guards.kube.fields import instant, items, label, text
 from guards.kube.lease.annotations import request_record_of
@@ -16,7 +14,7 @@ from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import MARK, lease_name
 from guards.shared.resources import EVENT_BUSES
 from workflows.doctor.checks.installed import GRANT
-from workflows.doctor.collect import trigger_parts
+from workflows.doctor.expected import trigger_parts
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVENT_BUS, POD, SENSOR
 from workflows.doctor.rows import Row, bad, good, unknown
@@ -35,25 +33,31 @@ def parts(facts: Facts) -> Iterator[Row]:
     if not site.events.enabled:
         yield good(BY_HAND)
         return
+    yield _check_part(facts, EVENT_BUS, site.events.event_bus.name)
+    for kind, name in trigger_parts(site):
+        yield _check_part(facts, kind, name)
+
+
+def _check_part(facts: Facts, kind: Kind, name: str) -> Row:
+    site = facts.site
     namespace = site.trigger_namespace
-    for kind, name in ((EVENT_BUS, site.events.event_bus.name), *trigger_parts(site)):
-        what = f"{kind} {namespace}/{name}"
-        found = facts.get(kind, namespace, name)
-        if found is None:
-            is_exported = kind is not EVENT_BUS or site.events.event_bus.jetstream
-            yield bad(f"{what} does not exist", GRANT if is_exported else NAME_THE_BUS)
-        elif kind is SENSOR and runs_namespace(found) not in ("", site.argo.namespace):
-            yield bad(f"{what} starts runs in {runs_namespace(found)}, not in {site.argo.namespace}", OWN_BUS)
-        elif why := _not_alive(found, _pods(facts, f"{kind.name.lower()}-name", name), has_pods=kind is not EVENT_BUS):
-            look = f"kubectl -n {namespace} describe {kind.resource} {name}"
-            yield bad(f"{what}: {why}", look)
-        else:
-            yield good(f"{what} is ready")
+    subject = f"{kind} {namespace}/{name}"
+    part = facts.get(kind, namespace, name)
+    if part is None:
+        is_exported = kind is not EVENT_BUS or site.events.event_bus.jetstream
+        return bad(f"{subject} does not exist", GRANT if is_exported else NAME_THE_BUS)
+    if kind is SENSOR and runs_namespace(part) not in ("", site.argo.namespace):
+        return bad(f"{subject} starts runs in {runs_namespace(part)}, not in {site.argo.namespace}", OWN_BUS)
+    pods = [pod for pod in facts.all(POD, namespace) if label(pod, f"{kind.name.lower()}-name") == name]
+    if reason := _why_not_ready(part, pods, needs_pods=kind is not EVENT_BUS):
+        return bad(f"{subject}: {reason}", f"kubectl -n {namespace} describe {kind.resource} {name}")
+    return good(f"{subject} is ready")
 
 
 def lacks_its_bus(facts: Facts) -> bool:
     """Return whether the trigger needs an EventBus that is neither exported nor there."""
-    site, bus = facts.site, facts.site.events.event_bus
+    site = facts.site
+    bus = site.events.event_bus
     if not site.has_trigger or bus.jetstream:
         return False
     try:
@@ -62,26 +66,28 @@ def lacks_its_bus(facts: Facts) -> bool:
         return False
 
 
-def _pods(facts: Facts, key: str, name: str) -> list[Object]:
-    return [pod for pod in facts.all(POD, facts.site.trigger_namespace) if label(pod, key) == name]
-
-
-def _not_alive(part: Object, pods: list[Object], *, has_pods: bool) -> str | None:
+def _why_not_ready(part: Object, pods: list[Object], *, needs_pods: bool) -> str | None:
     """Return why an Argo Events object or its pods are not ready, or None. An external EventBus may have no pods."""
+    hint = "is the Argo Events controller running?"
     conditions = items(part, "status", "conditions")
-    odd = [each for each in conditions if text(each, "status") != "True"]
-    if odd or not conditions:
-        kind, why = (text(odd[0], "type"), text(odd[0], "message") or text(odd[0], "reason")) if odd else ("status", "")
-        return f"{kind} is not True{why and f': {why}'}; is the Argo Events controller running?"
-    if has_pods and not pods:
+    if not conditions:
+        return f"status is not True; {hint}"
+    for condition in conditions:
+        if text(condition, "status") != "True":
+            reason = text(condition, "message") or text(condition, "reason")
+            detail = f": {reason}" if reason else ""
+            return f"{text(condition, 'type')} is not True{detail}; {hint}"
+    if needs_pods and not pods:
         return "it has no pod"
-    waiting = [text(pod, "metadata", "name") for pod in pods if not _ready(pod)]
-    return f"its pod {waiting[0]} is not Ready" if waiting else None
+    for pod in pods:
+        if not _is_ready(pod):
+            return f"its pod {text(pod, 'metadata', 'name')} is not Ready"
+    return None
 
 
-def _ready(pod: Object) -> bool:
+def _is_ready(pod: Object) -> bool:
     conditions = items(pod, "status", "conditions")
-    return any(text(each, "type") == "Ready" and text(each, "status") == "True" for each in conditions)
+    return any(text(condition, "type") == "Ready" and text(condition, "status") == "True" for condition in conditions)
 
 
 def last_event(facts: Facts) -> Iterator[Row]:
@@ -90,22 +96,29 @@ def last_event(facts: Facts) -> Iterator[Row]:
     if not site.events.enabled:
         yield good(BY_HAND)
         return
-    runs = {text(each, "metadata", "name"): each for each in facts.all(WORKFLOW, site.argo.namespace)}
+    runs = {text(run, "metadata", "name"): run for run in facts.all(WORKFLOW, site.argo.namespace)}
     names = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     if not facts.adapters:
         yield good("not needed: no cluster has a supported control plane")
     for namespace in site.namespaces:
-        kinds = {adapter.kind.name: adapter.kind for adapter in site.adapters_in(namespace)}
-        for generation in (read_generation(item) for kind in kinds.values() for item in facts.all(kind, namespace)):
+        for control_plane in _control_planes(facts, namespace):
+            generation = read_generation(control_plane)
             if isinstance(generation, Malformed):
                 yield unknown(str(generation))
             elif generation.cluster in site.untriggered_in(namespace):
                 yield good(f"not needed: cluster {namespace}/{generation.cluster} has trigger: false")
             elif (namespace, generation.cluster) in names:
-                yield _heard(facts, generation, runs.get(generation.run))
+                yield _check_generation(facts, generation, runs.get(generation.run))
 
 
-def _heard(facts: Facts, generation: ControlPlaneGeneration, run: Object | None) -> Row:
+def _control_planes(facts: Facts, namespace: str) -> Iterator[Object]:
+    # Two adapters may read the same kind at different API versions.
+    kinds = {adapter.kind.name: adapter.kind for adapter in facts.site.adapters_in(namespace)}
+    for kind in kinds.values():
+        yield from facts.all(kind, namespace)
+
+
+def _check_generation(facts: Facts, generation: ControlPlaneGeneration, run: Object | None) -> Row:
     decision = judge(generation, run is not None, facts.now)
     if run is not None:
         return good(f"{generation} started {generation.run}, {text(run, 'metadata', 'creationTimestamp')}")
@@ -124,11 +137,15 @@ def _heard(facts: Facts, generation: ControlPlaneGeneration, run: Object | None)
     return bad(f"{seen}: its event was lost", submit)
 
 
-def _is_newer(found: Object | None, generation: ControlPlaneGeneration) -> bool:
-    made = instant(found or {}, "metadata", "creationTimestamp")
-    return made is not None and generation.changed_at is not None and made > generation.changed_at
+def _is_newer(resource: Object | None, generation: ControlPlaneGeneration) -> bool:
+    created_at = instant(resource or {}, "metadata", "creationTimestamp")
+    return created_at is not None and generation.changed_at is not None and created_at > generation.changed_at
 
 
 def _covers(run: Object, generation: ControlPlaneGeneration) -> bool:
-    cluster, namespace, scope = (label(run, f"{MARK}{key}") for key in ("cluster", "namespace", "scope"))
-    return (cluster, namespace) == (generation.cluster, generation.namespace) and scope != Scope.WORKERS
+    """Return whether the run includes this control plane."""
+    return (
+        label(run, f"{MARK}cluster") == generation.cluster
+        and label(run, f"{MARK}namespace") == generation.namespace
+        and label(run, f"{MARK}scope") != Scope.WORKERS
+    )

@@ -24,7 +24,8 @@ from workflows.site import Cluster
 
 def backstop(facts: Facts) -> Iterator[Row]:
     namespace = facts.site.argo.namespace
-    cron, subject = facts.get(CRON_WORKFLOW, namespace, BACKSTOP), f"CronWorkflow {namespace}/{BACKSTOP}"
+    cron = facts.get(CRON_WORKFLOW, namespace, BACKSTOP)
+    subject = f"CronWorkflow {namespace}/{BACKSTOP}"
     if not facts.site.backstop and cron:  # `kubectl apply` deletes nothing
         delete = f"kubectl -n {namespace} delete {CRON_WORKFLOWS} {BACKSTOP}"
         yield unknown(f"backstop is false, but {subject} is left over, and can still start runs", delete)
@@ -40,7 +41,8 @@ def backstop(facts: Facts) -> Iterator[Row]:
 
 
 def expiries(facts: Facts) -> Iterator[Row]:
-    site, rows = facts.site, []
+    site = facts.site
+    rows = []
     machines = _machine_dates(facts)
     for cluster in site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
@@ -61,10 +63,13 @@ def _as_one_line(remedy: Remedy) -> str:
 
 
 def _files(facts: Facts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
-    files, key = {}, talosconfig_key(cluster.namespace, cluster.name)
+    """Return the cluster's file in each of these Secrets, by the name of the Secret."""
+    files = {}
+    key = talosconfig_key(cluster.namespace, cluster.name)
     for name in secrets:
         with suppress(ValueError):  # the checks of the credentials themselves report that
-            files[name] = base64.b64decode(text(facts.get(SECRET, facts.site.argo.namespace, name) or {}, "data", key))
+            secret = facts.get(SECRET, facts.site.argo.namespace, name) or {}
+            files[name] = base64.b64decode(text(secret, "data", key))
     return files
 
 
@@ -73,7 +78,8 @@ def _machine_dates(facts: Facts) -> dict[str, dict[str, datetime]]:
     dates: dict[str, dict[str, datetime]] = {}
     for namespace in facts.site.namespaces:
         for machine in facts.all(MACHINE, namespace):
-            if (expires_at := instant(machine, "status", "certificatesExpiryDate")) and not is_deleting(machine):
-                of_cluster = dates.setdefault(f"{namespace}/{label(machine, CLUSTER_LABEL)}", {})
-                of_cluster[text(machine, "metadata", "name")] = expires_at
+            expires_at = instant(machine, "status", "certificatesExpiryDate")
+            if expires_at and not is_deleting(machine):
+                cluster_dates = dates.setdefault(f"{namespace}/{label(machine, CLUSTER_LABEL)}", {})
+                cluster_dates[text(machine, "metadata", "name")] = expires_at
     return dates

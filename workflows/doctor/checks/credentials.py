@@ -1,0 +1,53 @@
+"""Check the Talos credentials with which runs reboot machines and hosts."""
+
+import base64
+from collections.abc import Iterator
+from pathlib import Path
+
+from guards.core.remediation.credential import unusable
+from guards.kube.fields import mapping
+from guards.kube.ports import Object
+from guards.parameters import Parameters
+from guards.shared.naming import TALOS_FOLDER, talosconfig_key
+from guards.talos.ports import BadCredential
+from guards.talos.talosconfig import judged
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import SECRET
+from workflows.doctor.rows import Row, bad, good
+from workflows.site import Cluster
+
+
+def talosconfigs(facts: Facts) -> Iterator[Row]:
+    """Check that each cluster which needs a talosconfig has a usable one."""
+    site = facts.site
+    if not (site.remediation.enabled or site.hosts.reboot_freed):
+        yield good("not needed: remediation.enabled is false")
+        return
+    secret = facts.get(SECRET, site.argo.namespace, site.remediation.talos_secret) or {}
+    for cluster in site.clusters:
+        adapter = site.adapter_of(cluster)
+        if site.reboots_hosts(cluster):
+            yield _check_talosconfig(facts, cluster, mapping(secret, "data"))
+        elif adapter and not adapter.remediable:
+            yield good(f"{cluster.namespace}/{cluster.name}: not needed, runs do not remediate {adapter.provider}")
+        elif site.remediation.enabled:
+            yield _check_talosconfig(facts, cluster, mapping(secret, "data"))
+
+
+def _check_talosconfig(facts: Facts, cluster: Cluster, keys: Object) -> Row:
+    key = talosconfig_key(cluster.namespace, cluster.name)
+    secret = facts.site.remediation.talos_secret
+    renew = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
+    if key not in keys:
+        effect = "runs reboot no host" if facts.site.reboots_hosts(cluster) else "there is no remediation"
+        return bad(f"Secret {facts.site.argo.namespace}/{secret} has no key {key}, so {effect}", renew)
+    try:
+        login = judged(Path(TALOS_FOLDER) / key, base64.b64decode(str(keys[key])), facts.now)
+    except BadCredential as error:
+        return bad(error.problem, renew)
+    except ValueError:
+        return bad(f"{key} in Secret {secret} is not base64", renew)
+    problem = unusable(login.credential, facts.now, Parameters(cluster_name=cluster.name))
+    if problem:
+        return bad(f"{key}: {problem}", renew)
+    return good(f"{key}, valid until {login.credential.not_after:%Y-%m-%d}")

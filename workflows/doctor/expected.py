@@ -1,0 +1,109 @@
+"""The objects that a config file expects in the management cluster."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+from guards.kube.access import (
+    WORKFLOW_TEMPLATE_KIND,
+    Kind,
+)
+from guards.kube.errors import KubeError, Malformed
+from guards.kube.fields import items, text
+from guards.kube.ports import Object
+from guards.shared.hooks import Phase
+from guards.shared.naming import WORKFLOW_TEMPLATE
+from workflows.doctor.kinds import (
+    CLUSTER_TEMPLATE,
+    EVENT_SOURCE,
+    EVERYWHERE,
+    SENSOR,
+    Place,
+)
+from workflows.manifests import rbac
+from workflows.manifests.hook_needs import Need, needs_of
+from workflows.sensor import NAME as TRIGGER
+from workflows.sensor import names
+from workflows.site import Site
+from workflows.site.storage_expansion import StorageHook
+
+
+class HookTemplate(NamedTuple):
+    """The Argo template that a hook runs."""
+
+    owner: Place
+    """The WorkflowTemplate or ClusterWorkflowTemplate that contains it."""
+    name: str
+
+
+def namespaces(site: Site) -> list[str]:
+    """Return the namespaces that must exist."""
+    needed = [site.argo.namespace]
+    if site.has_trigger:
+        needed.append(site.trigger_namespace)
+    needed += site.namespaces
+    return list(dict.fromkeys(needed))
+
+
+def accounts(site: Site) -> tuple[str, ...]:
+    """Return the ServiceAccounts that the exported Roles are bound to."""
+    bound: list[str] = []
+    for _, _, _, holders in rbac.grants(site):
+        bound += holders
+    return tuple(dict.fromkeys(bound))
+
+
+def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
+    """Return the kind and name of each Argo Events Sensor and EventSource that `doctor` looks for in the cluster.
+
+    The default Sensor and EventSource are always included, even if `export` does not generate them.
+    """
+    parts = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
+    return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in parts]
+
+
+def references(site: Site) -> dict[HookTemplate, str]:
+    """Map each template that a hook references by `templateRef` to that hook's name."""
+    hook_names = {}
+    for phase in Phase:
+        for hook in site.hooks_in(phase):
+            reference = hook.template_ref
+            if reference is None:
+                continue
+            if reference.cluster_scope:
+                owner = Place(CLUSTER_TEMPLATE, EVERYWHERE, reference.name)
+            else:
+                owner = Place(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, reference.name)
+            hook_names[HookTemplate(owner, reference.template)] = hook.name
+    return hook_names
+
+
+def hook_needs(site: Site, single: Mapping[Place, Object | KubeError]) -> Iterator[tuple[str, Need]]:
+    """Yield each hook's name with a claim or Secret that it needs.
+
+    They come from the applied templates, because `doctor` runs no hook code. Another check reports a missing template.
+    """
+    for template, hook in (_exported_hooks(site) | references(site)).items():
+        owner = single[template.owner]
+        if isinstance(owner, KubeError):
+            continue
+        with suppress(Malformed):
+            for need in _template_needs(owner, template.name):
+                yield hook, need
+
+
+def _exported_hooks(site: Site) -> dict[HookTemplate, str]:
+    """Map the template of each user's hook in the orchestrator's WorkflowTemplate to that hook's name."""
+    owner = Place(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE)
+    hook_names = {}
+    for phase in Phase:
+        for hook in site.hooks_in(phase):
+            if not isinstance(hook, StorageHook):
+                hook_names[HookTemplate(owner, phase.template_of(hook.name))] = hook.name
+    return hook_names
+
+
+def _template_needs(owner: Object, name: str) -> Iterator[Need]:
+    for template in items(owner, "spec", "templates"):
+        if text(template, "name") == name:
+            yield from needs_of(template)

@@ -1,0 +1,45 @@
+"""Prove with dry-run writes that the admission policies are in effect."""
+
+from guards.core.permits import Gate
+from guards.kube.access import (
+    ROLLOUT_PERMIT,
+)
+from guards.kube.api.client import Client
+from guards.kube.errors import Invalid
+from guards.kube.permits import PolicyProblem, enforcement, with_status
+from guards.kube.ports import ManagementCluster
+from workflows.live.mode import Liveness, Proof, prove
+from workflows.manifests.admission import protection
+
+
+def prove_gate(client: Client, namespace: str, name: str) -> Proof:
+    """Test the gate's admission policy. If it is live, the proof's reason tells why permits do not expire, if so."""
+    proof = prove(client, namespace, name)
+    if proof.state is not Liveness.LIVE:
+        return proof
+    clock = prove(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
+    return Proof(Liveness.LIVE, clock.reason) if clock.state is Liveness.DOWN else proof
+
+
+def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
+    reason = enforcement(client, client, gate).no_expiry
+    return PolicyProblem(reason) if reason else None
+
+
+def prove_protection(client: Client, namespace: str, name: str) -> Proof:
+    """Test the admission policy of `protect`."""
+    return prove(client, namespace, name, _probe_protection)
+
+
+def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
+    """Send the write that the policy always rejects. Return None if it does."""
+    if gate.missing:
+        return PolicyProblem(gate.missing)
+    body = with_status(gate, {"message": protection.PROBE})
+    try:
+        cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)
+    except Invalid as error:
+        if protection.PROBE in str(error):
+            return None
+        return PolicyProblem(f"the admission policy cannot be evaluated ({error})")
+    return PolicyProblem("no admission policy rejected the probe")
