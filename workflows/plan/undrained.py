@@ -3,8 +3,8 @@
 Sidero Labs' Talos provider deletes the Node right after the Machine. Cluster API then usually finds no Node to drain.
 """
 
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple
 
@@ -93,8 +93,11 @@ def _read(reader: Client) -> Undrained:
     nodes = reader.list(NODE, "", CONTROL_PLANE_ROLE, dict)
     if not nodes:
         return Undrained(error=f"no Node has the label {CONTROL_PLANE_ROLE}")
-    node_names = {text(node, "metadata", "name") for node in nodes}
-    applications = filter(None, reader.list(POD, "", "", partial(_application_on, node_names)))
+    applications: list[_Application] = []
+    for node in nodes:
+        node_name = text(node, "metadata", "name")
+        pods = replace(POD, field_selector=f"spec.nodeName={node_name}")
+        applications += filter(None, reader.list(pods, "", "", partial(_application_on, node_name)))
     names = dict.fromkeys(application.name for application in sorted(applications))
     return Undrained(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
 
@@ -103,9 +106,9 @@ def _accepts_applications(node: Object) -> bool:
     return all(text(taint, "effect") == "PreferNoSchedule" for taint in items(node, "spec", "taints"))
 
 
-def _application_on(node_names: Collection[str], pod: Object) -> _Application | None:
-    """Return the pod's application, if the pod runs on one of these Nodes and would gain from a drain."""
-    if text(pod, "spec", "nodeName") not in node_names or text(pod, "status", "phase") in ("Succeeded", "Failed"):
+def _application_on(node_name: str, pod: Object) -> _Application | None:
+    """Return the pod's application, if the pod runs on this Node and would gain from a drain."""
+    if text(pod, "spec", "nodeName") != node_name or text(pod, "status", "phase") in ("Succeeded", "Failed"):
         return None
     kind, name = _owner_of(pod)
     if kind in _IGNORED_OWNERS or annotation(pod, "kubernetes.io/config.mirror"):
