@@ -45,6 +45,7 @@ from workflows.doctor.checks import (
     unattended,
     undrained,
     volumes,
+    workloads,
 )
 from workflows.doctor.expected import accounts
 from workflows.doctor.facts import Facts
@@ -296,6 +297,12 @@ CHECKS = (
         "`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
         "capi-rollout plan",
         volumes.accounted,
+    ),
+    Check(
+        "workloads",
+        "enforce mode, recommended: preconditions.workloads is set, and the RolloutPermit CRD is new enough for it",
+        f"kubectl explain {ROLLOUT_PERMITS} --recursive",
+        workloads.comparison,
     ),
     Check(
         "undrained",

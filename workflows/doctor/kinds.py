@@ -18,6 +18,7 @@ STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",)
 EVENT_BUS = Kind("EventBus", ARGO, "eventbus", ("v1alpha1",))
 CRON_WORKFLOW = Kind("CronWorkflow", ARGO, "cronworkflows", ("v1alpha1",))
 CLUSTER_TEMPLATE = Kind("ClusterWorkflowTemplate", ARGO, "clusterworkflowtemplates", ("v1alpha1",))
+CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcedefinitions", ("v1",))
 _ADMISSION = "admissionregistration.k8s.io"
 BINDING = Kind("ValidatingAdmissionPolicyBinding", _ADMISSION, "validatingadmissionpolicybindings", ("v1",))
 
@@ -37,6 +38,7 @@ __all__ = [
     "BINDING",
     "CLUSTER_TEMPLATE",
     "CONFIG_MAP",
+    "CRD",
     "CRON_WORKFLOW",
     "DEPLOYMENT",
     "EVENT_BUS",

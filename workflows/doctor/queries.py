@@ -27,6 +27,7 @@ from workflows.doctor.expected import accounts, namespaces, references, trigger_
 from workflows.doctor.kinds import (
     BINDING,
     CONFIG_MAP,
+    CRD,
     CRON_WORKFLOW,
     DEPLOYMENT,
     EVENT_BUS,
@@ -41,7 +42,7 @@ from workflows.doctor.kinds import (
 )
 from workflows.holding.deployments import container_of
 from workflows.manifests import backstop, rbac, settings
-from workflows.manifests.admission import objects, protection
+from workflows.manifests.admission import crd, objects, protection
 from workflows.manifests.metadata import BACKSTOP
 from workflows.site import Site, strict
 
@@ -118,6 +119,8 @@ def named_objects(site: Site) -> Iterator[Place]:
             yield Place(SERVICE_ACCOUNT, namespace, name)
     for cluster in site.clusters:
         yield Place(LEASE, cluster.namespace, lease_name(cluster.name))
+    if site.enforced and site.preconditions.workloads:
+        yield Place(CRD, EVERYWHERE, crd.NAME)
     yield from _gate_objects(site)
     yield from _run_objects(site)
 

@@ -3,14 +3,13 @@
 import json
 from contextlib import suppress
 
-from guards.kube.access import ROLLOUT_PERMIT, Kind
+from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed
 from guards.kube.fields import items, text
-from workflows.doctor.kinds import EVERYWHERE
+from workflows.doctor.kinds import CRD, EVERYWHERE
 from workflows.manifests.admission import crd, objects
 
-CRD = Kind("CustomResourceDefinition", "apiextensions.k8s.io", "customresourcedefinitions", ("v1",))
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 """The annotation without which `kubectl apply` warns about an object that it did not create."""
 POLLS = 120

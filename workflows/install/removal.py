@@ -9,9 +9,8 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, NotFound, NotServed
 from guards.shared.cli_hints import cli_hint
 from guards.shared.naming import attention_lease_name, drill_metadata, lease_name, permit_name
-from workflows.doctor.kinds import BINDING, CRON_WORKFLOW, EVERYWHERE, POLICY
+from workflows.doctor.kinds import BINDING, CRD, CRON_WORKFLOW, EVERYWHERE, POLICY
 from workflows.init import management
-from workflows.init.register import CRD
 from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import Reference
 from workflows.install.steps import Step

@@ -47,6 +47,18 @@ def test_each_account_is_reviewed_for_what_the_config_file_needs_now(world: Worl
     ]
 
 
+def test_workloads_key_needs_rights_that_connect_grants(world: World) -> None:
+    world.configure(preconditions={"allVolumes": True})
+    world.connect()
+    assert [result for result, _ in rows(world, "workloads")] == ["unknown"]
+    world.configure(preconditions={"allVolumes": True, "workloads": True})
+    ((result, seen),) = rows(world, "connection")
+    assert result == "bad"
+    assert "may not list daemonsets.apps" in seen
+    world.connect()
+    assert results(world) == ["good"]
+
+
 def test_revoked_account_fails_and_what_cannot_be_asked_is_no_pass(world: World) -> None:
     world.connect()
     del world.workload.objects["", "serviceaccounts", "kube-system", "capi-rollout-reader"]

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 from contextlib import closing
 from datetime import UTC, datetime
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ import pytest
 from guards.exits import Exit
 from guards.kube.access import LEASE
 from guards.shared.naming import run_metadata
+from guards.shared.workload_access import HEARTBEATS, WORKLOADS
 from tests.support.checks.sources import Source
 from tests.support.cli.doctor import Change
 from tests.support.cli.doctor import doctor as doctor
@@ -44,12 +46,14 @@ def test_doctor_passes_complete_installation_and_changes_nothing(
 ) -> None:
     config = folder / "rollout.yaml"
     config.write_text(config.read_text().replace("backstop: false", "backstop: true") + "notify: {receiver: ntfy}\n")
+    config.write_text(config.read_text() + "preconditions: {workloads: true}\n")
     cluster.apply(load(config))
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "capi-rollout-notify", "namespace": "argo"}}
     cluster.objects.append(secret | {"data": {"url": "eA=="}})
     cluster.objects += [control_plane_node(1, taints=[TAINT]), worker_node(2), worker_node(3)]
     with closing(Source()) as workload:
-        workload.may.add(("list", "leases"))
+        for grant in (*HEARTBEATS, *WORKLOADS):
+            workload.may.update(product(grant.verbs, grant.resources))
         cluster.connect(workload.kubeconfig())
         result = doctor()
     assert result.exit_code == 0, result.output
@@ -343,7 +347,7 @@ def test_every_doctor_check_has_a_failure_test() -> None:
     elsewhere = {"pull-secrets", "context", "clusters", "credentials", "notify", "health-checks", "volumes"}
     elsewhere |= {"admission-gate", "gate-provider", "gate-overrides", "gate-leftovers", "self-managed"}
     elsewhere |= {"argo-instance", "argo-defaults", "exempt", "sync-period", "protect", "connection", "hooks"}
-    elsewhere |= {"pod-security", "backstop", "expiry", "undrained"}
+    elsewhere |= {"pod-security", "backstop", "expiry", "undrained", "workloads"}
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 

@@ -187,3 +187,17 @@ def test_new_config_has_the_backstop_and_says_that_nobody_is_told(run, cluster, 
     config = (folder / "rollout.yaml").read_text()
     assert "\nbackstop: continue" in config
     assert "\n# notify:" in config
+
+
+@pytest.mark.thorough
+def test_only_a_new_config_gets_the_wait_for_workloads(install):
+    assert install("--no-apply", "--yes").exit_code == 0
+    config = Path("rollout.yaml")
+    assert load(config).preconditions.workloads
+
+    lines = config.read_text().splitlines(keepends=True)
+    earlier = "".join(line for line in lines if not line.startswith("  workloads:"))
+    config.write_text(earlier)
+    assert install("--no-apply", "--yes").exit_code == 0
+    assert config.read_text() == earlier
+    assert not load(config).preconditions.workloads

@@ -20,9 +20,9 @@ from workflows.doctor.rows import Row, good, unknown
 from workflows.holding.deployments import container_of, option
 
 _MANUAL = "docs/install.md#self-managed-clusters"
-_ALLOW_TWO_NODES = f"let it run on at least two Nodes: {_MANUAL}"
-_MOVE_THE_ADDRESS = f"give it an address that moves between Nodes: {_MANUAL}"
-_MOVE_THE_DATA = f"give it a volume that other Nodes can mount: {_MANUAL}"
+_ALLOW_TWO_NODES = f"let it run on at least two Nodes:\n{_MANUAL}"
+_MOVE_THE_ADDRESS = f"give it an address that moves between Nodes:\n{_MANUAL}"
+_MOVE_THE_DATA = f"give it a volume that other Nodes can mount:\n{_MANUAL}"
 _SYSTEM_PATHS = ("/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/log", "/var/run")
 """The host paths that every Node provides. Sidero, for example, mounts /dev/net/tun."""
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from workflows.doctor.checks.workloads import TURN_ON
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Row, good, unknown
 from workflows.plan.undrained import DRAIN_HOOK, Undrained
@@ -21,10 +22,10 @@ def _row(site: Site, cluster: Cluster, undrained: Undrained) -> Row:
     if not undrained.warning:
         return good("the control-plane Nodes are tainted, and run no application")
     if not undrained.error:
-        return unknown(undrained.warning, f"move the applications to workers, or follow {DRAIN_HOOK}")
+        return unknown(undrained.warning, f"move the applications to workers,\nor follow {DRAIN_HOOK}")
     if not site.enforces(cluster):
         # No command would clear this warning, because `connect` grants no access to pods in watch mode.
         return good("not enabled: its pods are not read in watch mode")
-    if not site.preconditions.local_volumes:
-        return unknown(undrained.warning, "set preconditions.allVolumes: true, then run `capi-rollout install`")
+    if not (site.preconditions.workloads or site.preconditions.local_volumes):  # either grants access to pods
+        return unknown(undrained.warning, TURN_ON)
     return unknown(undrained.warning, f"capi-rollout connect --cluster {cluster.namespace}/{cluster.name}")

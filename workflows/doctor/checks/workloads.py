@@ -1,0 +1,52 @@
+"""Suggest `preconditions.workloads`, and check that the applied CRD can store what it records."""
+
+from collections.abc import Iterator
+
+from guards.kube.fields import items, mapping
+from guards.kube.ports import Object
+from workflows.doctor.facts import Facts
+from workflows.doctor.kinds import CRD, EVERYWHERE
+from workflows.doctor.rows import Row, bad, good, unknown
+from workflows.manifests.admission import crd, objects
+
+TURN_ON = "set preconditions.workloads: true in rollout.yaml,\nthen run `capi-rollout install`"
+_APPLY_CRD = f"capi-rollout export && kubectl apply -f overlay/management/capi-rollout/{objects.CRD_FILE}"
+
+
+def comparison(facts: Facts) -> Iterator[Row]:
+    preconditions = facts.site.preconditions
+    if not facts.site.enforced:
+        yield good("not needed: no cluster is in enforce mode")
+    elif preconditions.workloads:
+        yield _check_crd(facts)  # the check `connection` reviews the permissions
+    elif "workloads" in preconditions.model_fields_set:
+        yield good("not enabled: preconditions.workloads is false")
+    else:
+        effect = "a new Node that is Ready lets the rollout continue, even if its pods fail"
+        yield unknown(f"preconditions.workloads is not set, so {effect} (docs/workloads.md)", TURN_ON)
+
+
+def _check_crd(facts: Facts) -> Row:
+    # The gate's probe accepts an earlier CRD, which is enough without this key.
+    applied = facts.get(CRD, EVERYWHERE, crd.NAME)
+    if applied is None:
+        return bad(f"CRD {crd.NAME} does not exist", _APPLY_CRD)
+    if _declared_fields(objects.definition()) - _declared_fields(applied):
+        return bad("the RolloutPermit CRD is from an earlier release, so runs cannot record workloads", _APPLY_CRD)
+    return good("the RolloutPermit CRD can record what worked on a Node")
+
+
+def _declared_fields(definition: Object) -> set[str]:
+    fields: set[str] = set()
+    for version in items(definition, "spec", "versions"):
+        fields.update(_field_paths(mapping(version, "schema", "openAPIV3Schema")))
+    return fields
+
+
+def _field_paths(schema: Object, parent: str = "") -> Iterator[str]:
+    for key in ("items", "additionalProperties"):  # the elements of a list, and the values of a map
+        if element := mapping(schema, key):
+            yield from _field_paths(element, parent)
+    for name, field in mapping(schema, "properties").items():
+        yield f"{parent}.{name}"
+        yield from _field_paths(field, f"{parent}.{name}")
