@@ -50,7 +50,7 @@ def safeguards(situation: Situation) -> Safeguards | None:
 
 def _disabled_preconditions(installed: Parameters) -> list[str]:
     enabled = parse_probes(installed.preconditions).keys() - {Probe.STORAGE}
-    if not enabled:
+    if not enabled and not installed.compares_workloads:
         return ["preconditions"]
     probes = [Probe.REFERENCES, Probe.HOSTS, Probe.IMAGES, Probe.LOCAL_VOLUMES]
     adapter = registry.of_provider(installed.control_plane_provider)
@@ -59,6 +59,8 @@ def _disabled_preconditions(installed: Parameters) -> list[str]:
     keys = [f"preconditions.{probe}" for probe in probes if probe not in enabled]
     if not installed.all_volumes:
         keys.append("preconditions.allVolumes")
+    if not installed.compares_workloads:
+        keys.append("preconditions.workloads")
     return keys
 
 

@@ -146,6 +146,7 @@ VERDICTS = {
     "preconditions.references": switch("preconditions.references"),
     "preconditions.localVolumes": [(REMOVED, harmless), (False, rejected)],
     "preconditions.allVolumes": switch("preconditions.allVolumes"),
+    "preconditions.workloads": switch("preconditions.workloads"),
     "preconditions.hosts": switch("preconditions.hosts"),
     "preconditions.images": switch("preconditions.images"),
     "preconditions.talosctl": [(REMOVED, forgotten("preconditions.talosctl"))],
