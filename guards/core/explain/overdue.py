@@ -39,6 +39,8 @@ def _fixing_the_cause(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
 
 def _holding_records(poll: Poll, wait: Wait) -> list[Replacement]:
     """Return the open replacements whose successor may be why this check fails, or this hook does not finish."""
+    if is_failing(wait) and wait.rule == "check":
+        return [record for record in open_replacements(poll) if not record.awaits_only_workloads]
     if is_failing(wait):
         return list(open_replacements(poll))
     if wait.rule == "hook":

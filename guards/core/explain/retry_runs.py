@@ -96,7 +96,7 @@ def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, a
         steps.append(stop_active_run(poll))
     elif commits:
         steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
-    steps.append(_submit(poll, successor))
+    steps.append(_submit(poll, successor, defers=takes_down or not record.awaits_only_workloads))
 
     retry = _as_remedy(poll, record, successor, steps)
     if commits or takes_down:
@@ -118,12 +118,14 @@ def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[
     return new_run(submit.command, *before, text=submit.text, loss=loss)
 
 
-def _submit(poll: Poll, successor: Machine) -> Step:
+def _submit(poll: Poll, successor: Machine, *, defers: bool) -> Step:
     # Each failed successor can keep the check of the other one failing, so earlier names stay.
     names = [record.successor for record in retried_records(poll)]
     if successor.name not in names:
         names.append(successor.name)
-    text = f"start a run that replaces {successor.name}, and defers the pending hooks and failing checks"
+    text = f"start a run that replaces {successor.name}"
+    if defers:
+        text += ", and defers the pending hooks and failing checks"
     return Step(text, commands.submit_named(next_run(poll, repair_machines=tuple(names))))
 
 
