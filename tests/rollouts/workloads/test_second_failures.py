@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.simulator import faults
 from tests.support.workloads import WithWorkloads
 
 pytestmark = pytest.mark.thorough
@@ -21,3 +22,16 @@ def test_retry_waits_for_a_check_that_the_successor_has_passed_before():
     lab.check()
     lab.rerun(120, repairMachines="w-4")
     assert lab.removed == ["w-1", "w-4"]
+
+
+def test_broken_successor_still_holds_other_pools_when_it_goes_down():
+    lab = WithWorkloads("w")
+    lab.crashing = {"w-4"}
+    lab.run(until=lambda: any(record.get("checked") for record in lab.records))
+    lab.stop_run()
+    lab.commit("cp")
+    lab.advance(5)
+    lab.after(20, faults.not_ready, lab, "w-4")
+    run = lab.run(120)
+    assert lab.removed == ["w-1"]
+    assert "w-4 is not available" in run.logged("workload")

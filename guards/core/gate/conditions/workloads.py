@@ -2,13 +2,20 @@
 
 from collections.abc import Iterator
 
+from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import known_baseline
 from guards.core.gate.conditions.checks import ROUTINE, is_failing
-from guards.core.gate.conditions.comparisons import comparison_waits, connecting, owes_workloads, regressions_of
+from guards.core.gate.conditions.comparisons import (
+    accepting_the_loss,
+    comparison_waits,
+    connecting,
+    owes_workloads,
+    regressions_of,
+)
 from guards.core.gate.conditions.data_safety import out_of_the_cycle, upgrade_cycle
 from guards.core.gate.conditions.hooks import successor_of
 from guards.core.gate.conditions.records import open_replacements
-from guards.core.gate.machines.health import changed_at
+from guards.core.gate.machines.health import changed_at, unchanged_for
 from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of
 from guards.core.gate.machines.retried import is_named_retry
 from guards.core.model import Machine, Pool
@@ -25,15 +32,28 @@ def workload_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     waits: list[Wait] = []
     for record in unproven:
         successor = successor_of(poll, record)
-        if successor is None or not is_available(successor):
-            continue  # until then, the budget decides
+        if successor is None or not (is_available(successor) or record.checked):
+            continue  # until the successor has come up, the budget decides
         if record.pending:
             continue  # its hooks hold the removal
-        if not all(_may_cure(poll, pool, machine, record, unproven) for machine in could_go(poll, pool, removal)):
+        if all(_may_cure(poll, pool, machine, record, unproven) for machine in could_go(poll, pool, removal)):
+            continue
+        if is_available(successor):
             waits += comparison_waits(poll, record)
+        else:
+            waits.append(_successor_wait(poll, record, successor))
     if any(wait.urgent for wait in waits) and (cycle := upgrade_cycle(poll, pool, "a workload does not work")):
         yield Wait("cycle", cycle, key=removal.key, remedies=out_of_the_cycle(poll, removal), urgent=True)
     yield from sorted(waits, key=lambda wait: not is_failing(wait))
+
+
+def _successor_wait(poll: Poll, record: Replacement, successor: Machine) -> Wait:
+    """Return the wait for a successor that has gone down before its workloads worked."""
+    about = f"the workloads of {record.name}"
+    reason = f"{about} cannot be compared, because {successor.name} is not available"
+    remedies = commands.repairing(poll, successor), accepting_the_loss(poll, record)
+    is_stuck = unchanged_for(successor, poll) >= poll.parameters.stuck_after
+    return Wait("workload", reason, key=record.name, remedies=remedies, urgent=is_stuck, about=about)
 
 
 def _may_cure(poll: Poll, pool: Pool, machine: Machine, record: Replacement, unproven: list[Replacement]) -> bool:
