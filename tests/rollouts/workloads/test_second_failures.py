@@ -35,3 +35,14 @@ def test_broken_successor_still_holds_other_pools_when_it_goes_down():
     run = lab.run(120)
     assert lab.removed == ["w-1"]
     assert "w-4 is not available" in run.logged("workload")
+
+
+def test_baseline_of_a_permit_that_a_stopped_run_left_unused_is_read_again():
+    lab = WithWorkloads("cp")
+    lab.stall("cp")
+    lab.run(until=lambda: lab.grants)
+    first_read = lab.only_record["baseline"]["readAt"]
+    lab.stop_run()
+    lab.advance(600)
+    lab.run(120, until=lambda: len(lab.grants) > 1)
+    assert lab.only_record["baseline"]["readAt"] > first_read

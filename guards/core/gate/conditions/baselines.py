@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.tracking import tracked
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.workloads import FRESH, Baseline
@@ -11,7 +12,9 @@ from guards.core.workloads import FRESH, Baseline
 def kept_baseline(poll: Poll, machine_name: str) -> Baseline | None:
     """Return the baseline that was stored with the machine's permit, or before its hooks, which may drain the Node."""
     stored = _stored_record(poll, machine_name)
-    if stored and stored.departed_at is None and stored.baseline:
+    # A stopped run leaves the record of an unused permit behind, and that baseline can be of any age.
+    is_current = any(record.name == machine_name for record in tracked(poll).replacements)
+    if stored and stored.departed_at is None and stored.baseline and is_current:
         return stored.baseline
     preparation = poll.run_state.preparations.get(machine_name)
     return preparation.baseline if preparation else None
