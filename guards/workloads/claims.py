@@ -17,11 +17,15 @@ class StrandedClaim:
     """The replaced Node."""
     may_be_deleted: bool
     """Whether the config file declares its data disposable, or waives its loss."""
+    may_be_intact: bool = False
+    """Whether a Node has the old one's name, as after an in-place update. The pod may then wait for something else."""
 
 
-def stranded_claims(view: View, baseline: Baseline, pod: Pod, policy: Policy) -> list[StrandedClaim]:
+def stranded_claims(view: View, baseline: Baseline, successor: str, pod: Pod, policy: Policy) -> list[StrandedClaim]:
     if not pod.awaits_volumes:
         return []
+    # The scheduler places a pod only on a Node that its volumes select.
+    may_be_intact = successor == baseline.node or bool(pod.node)
     stranded = []
     for claim in pod.claims:
         # A successor can have the old Node's name, and a claim that was created for it has new data.
@@ -34,7 +38,7 @@ def stranded_claims(view: View, baseline: Baseline, pod: Pod, policy: Policy) ->
         if backend.place is Place.EXTERNAL:
             continue  # its zone is only named like the Node
         bound = BoundVolume(volume, backend, frozenset({baseline.node}), is_located=True)
-        stranded.append(StrandedClaim(claim, baseline.node, may_be_lost(bound, policy)))
+        stranded.append(StrandedClaim(claim, baseline.node, may_be_lost(bound, policy), may_be_intact))
     return stranded
 
 

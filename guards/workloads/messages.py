@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Sequence
 
 from guards.core.workloads import Regression, Workload
-from guards.shared.remedies import Remedy, Step, in_workload_cluster, inspection, safe
+from guards.shared.remedies import Remedy, Risk, Step, in_workload_cluster, inspection, safe
 from guards.shared.text import printable
 from guards.workloads.claims import StrandedClaim
 from guards.workloads.controllers import Controller
@@ -62,10 +62,14 @@ def _for_a_claim(pod: Pod, claim: StrandedClaim) -> Remedy:
     # The claim's finalizer stays until the pod is gone.
     delete_claim = _kubectl(pod.namespace, "delete", "pvc", claim.name, "--wait=false")
     first = Step(f"delete claim {name}, whose data the config file gives up", delete_claim)
+    loss = Risk.NOTHING
+    if claim.may_be_intact:
+        first = Step(f"if its volume is lost, delete claim {name}", delete_claim)
+        loss = Risk.DATA
     text = f"delete pod {pod.name}"
     if pod.owner_kind != "StatefulSet":
         text += ", and create the claim again unless its owner does"
-    return in_workload_cluster(safe(text, _kubectl(pod.namespace, "delete", "pod", pod.name), first))
+    return in_workload_cluster(Remedy(text, _kubectl(pod.namespace, "delete", "pod", pod.name), loss, (first,)))
 
 
 def _describing(resource: str, name: str, namespace: str = "") -> Remedy:

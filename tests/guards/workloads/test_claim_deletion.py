@@ -1,0 +1,38 @@
+"""A waiver allows the loss of a volume. It does not say that the volume was lost."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from guards.core.workloads import Baseline, Comparison, Workload
+from guards.shared.remedies import Risk
+from guards.storage.unguarded.decision import Policy
+from guards.workloads.comparison import regressions
+from guards.workloads.reader import Reader
+from tests.support.workloads import HOSTNAME, Listing, controller, node, pod
+
+NOW = datetime(2026, 3, 2, 10, 0, 0, tzinfo=UTC)
+
+
+def risks_of_deleting(successor, *declarations):
+    mount = {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}
+    database = controller("StatefulSet", "db", ready=0, volumes=[mount])
+    reference = {"namespace": "shop", "name": "data", "uid": "data"}
+    claim = {"kind": "PersistentVolumeClaim", "metadata": reference, "spec": {"volumeName": "pv"}}
+    term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": ["old"]}]}
+    spec = {"local": {"path": "/var/data"}, "storageClassName": "disks", "claimRef": reference}
+    spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
+    metadata = {"name": "pv", "uid": "pv"}
+    volume = {"kind": "PersistentVolume", "metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}
+    view = Reader(Listing([node(successor), database, pod(database, "", ready=False), claim, volume]), NOW)
+
+    workload = Workload(kind="StatefulSet", namespace="shop", name="db", ready=1)
+    baseline = Baseline(node="old", hostname="old", read_at=NOW, workloads=(workload,))
+    policy = Policy(waivers=("local-volume/shop/data",), declarations=declarations)
+    (regression,) = regressions(view, Comparison(baseline, successor, NOW), policy)
+    return [remedy.loss for remedy in regression.remedies if "delete pvc" in " ".join(remedy.commands)]
+
+
+@pytest.mark.parametrize(("successor", "risk"), [("new", Risk.NOTHING), ("old", Risk.DATA)])
+def test_deleting_is_a_last_resort_if_the_node_keeps_its_name(successor, risk):
+    assert risks_of_deleting(successor) == [risk]
