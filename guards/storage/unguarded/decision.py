@@ -168,8 +168,8 @@ def may_be_lost(bound: BoundVolume, policy: Policy) -> bool:
     """Return whether the config file declares a node-local volume disposable, or waives its loss."""
     declarations = {(line.driver, line.storage_class): line for line in policy.declarations}
     declaration = _declaration_for(bound, declarations, policy)
-    if declaration and declaration.data is Data.DISPOSABLE:
-        return True
+    if declaration and declaration.data:
+        return declaration.data is Data.DISPOSABLE  # external data outlives the machine, whatever is waived
     return is_waived(policy.waivers, "local-volume", bound.volume.claim)
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from guards.core.workloads import Baseline, Comparison, Workload
 from guards.shared.remedies import Risk
+from guards.shared.volumes import Data, Declaration
 from guards.storage.unguarded.decision import Policy
 from guards.workloads.comparison import regressions
 from guards.workloads.reader import Reader
@@ -36,3 +37,7 @@ def risks_of_deleting(successor, *declarations):
 @pytest.mark.parametrize(("successor", "risk"), [("new", Risk.NOTHING), ("old", Risk.DATA)])
 def test_deleting_is_a_last_resort_if_the_node_keeps_its_name(successor, risk):
     assert risks_of_deleting(successor) == [risk]
+
+
+def test_claim_that_is_declared_external_is_never_offered_for_deletion():
+    assert risks_of_deleting("new", Declaration(storage_class="disks", data=Data.EXTERNAL)) == []
