@@ -79,8 +79,9 @@ def test_doctor_and_plan_report_success_only_for_a_passing_check(
     ("query", "results"), [('absent(ALERTS{alertname="X"})', ["good", "unknown"]), ("healthy", ["good"])]
 )
 def test_doctor_warns_about_a_promql_check_that_queries_the_alerts_metric(
-    cluster: Installation, query: str, results: list[str]
+    source: Source, cluster: Installation, query: str, results: list[str]
 ) -> None:
+    source.script = [failure(403, "")]  # `doctor` also asks for the control plane's Nodes
     with closing(Faulty()) as server:
         server.script = [reply(200, {"status": "success", "data": {"resultType": "scalar", "result": [1.5, "1"]}})]
         configure({"prometheus": {"url": server.url, "query": query}})
