@@ -132,7 +132,7 @@ def _look_ahead(which: Which, files: "Files | None") -> "tuple[Ahead, tuple[Insi
         steps = (*hook_insights(target.parameters.hooks), *storage_insights(target.parameters.storage))
         in_place = in_place_insights(client, target.parameters.storage or ahead.poll.parameters.storage)
         undrained = undrained_insights(client, ahead)
-        checks = check_insights(client, ahead.now, target.parameters)
+        checks = check_insights(client, ahead.situation, target.parameters)
         return ahead, (*checks, *undrained, *in_place, *steps)
 
 

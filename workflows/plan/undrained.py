@@ -67,7 +67,7 @@ def undrained_insights(management: Client, ahead: Ahead) -> Iterator[Insight]:
     control_planes = [pool for pool in ahead.poll.pools if pool.scope is Scope.CONTROL_PLANE]
     if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
         return
-    secrets = secrets_in(management, ahead.now.namespace)
+    secrets = secrets_in(management, ahead.situation.namespace)
     workload = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secrets)
     undrained = read_undrained(management, workload, manages_itself=bool(ahead.manages_itself))
     if undrained.warning:

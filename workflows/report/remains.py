@@ -35,7 +35,7 @@ class Remains:
     """What the management cluster still holds about a finished run."""
 
     workflow: Object
-    now: Situation
+    situation: Situation
     """The Cluster's current state, including its Lease."""
     events: tuple[WarningEvent, ...]
     unread: tuple[str, ...]
