@@ -1,0 +1,60 @@
+"""What a baseline records."""
+
+import pytest
+
+from guards.core.workloads import Baseline
+from tests.support.applications import BEFORE, OLD, OTHER, app, baseline, down, finished, restarted, unready, up
+from tests.support.workloads import HOSTNAME, node
+
+IGNORED = {
+    "crashing": app("Deployment", down(OLD), up(OTHER)),
+    "failing its probe": app("DaemonSet", unready(OLD)),
+    "between two crashes": app("DaemonSet", restarted(OLD, BEFORE)),
+    "crashing every two minutes": app("DaemonSet", restarted(OLD, BEFORE, ago=100, ran=120)),
+    "evicted": app("Deployment", finished(OLD)),
+    "bare pod": app("", up(OLD)),
+    "static pod": app("Node", up(OLD)),
+    "Job": app("Job", up(OLD), restartPolicy="OnFailure"),
+    "step of a run": app("Workflow", up(OLD), restartPolicy="Never"),
+    "on another Node": app("Deployment", up(OTHER)),
+}
+
+
+@pytest.mark.parametrize("case", IGNORED)
+def test_pod_is_not_recorded(case):
+    assert baseline(IGNORED[case]).workloads == ()
+
+
+RECOVERED = {
+    "crash loop of yesterday": restarted(OLD, BEFORE, ago=86400),
+    "first restart": restarted(OLD, BEFORE, ago=40, count=1, ran=86400),
+    "weekly restart": restarted(OLD, BEFORE, ago=40, ran=7 * 86400),
+}
+
+
+@pytest.mark.parametrize("case", RECOVERED)
+def test_restart_is_no_crash_loop(case):
+    assert len(baseline(app("DaemonSet", RECOVERED[case])).workloads) == 1
+
+
+@pytest.mark.parametrize(
+    ("kind", "stored"),
+    [("Deployment", "Deployment"), ("StatefulSet", "StatefulSet"), ("Cluster", "Cluster.postgresql.cnpg.io")],
+)
+def test_owner_is_recorded_once_with_its_counts(kind, stored):
+    (workload,) = baseline(app(kind, up(OLD), up(OLD), up(OTHER), down(OTHER), name="my-web")).workloads
+    assert (str(workload), workload.ready, workload.broken) == (f"{stored} shop/my-web", 3, 1)
+
+
+def test_baseline_names_its_node_and_time():
+    assert baseline([], node(OLD, {HOSTNAME: "rack-1"})) == Baseline(node=OLD, hostname="rack-1", read_at=BEFORE)
+
+
+@pytest.mark.parametrize(("total", "omitted"), [(249, 0), (250, 0), (251, 1)])
+def test_at_most_250_entries_are_kept_with_daemonsets_first(total, omitted):
+    objects = []
+    for number in range(total - 1):
+        objects += app("Deployment" if number else "Cluster", up(OLD), name=f"app{number}")
+    recorded = baseline(objects + app("DaemonSet", up(OLD), name="zfs", namespace="zfs"))
+    assert (len(recorded.workloads), recorded.omitted) == (total - omitted, omitted)
+    assert recorded.workloads[0].name == "zfs"

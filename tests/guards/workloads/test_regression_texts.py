@@ -1,0 +1,122 @@
+"""What a regression says, and when it offers to delete a claim."""
+
+import pytest
+
+from guards.shared.volumes import Data, Declaration
+from tests.support.applications import NEW, OLD, OTHER, app, compare, down, pending, pinned_to, term, unready, up
+from tests.support.workloads import HOSTNAME, node
+
+
+@pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "StatefulSet", "Cluster"])
+@pytest.mark.parametrize(
+    ("state", "reason"),
+    [
+        (down(NEW), "CrashLoopBackOff"),
+        (down(NEW, "ImagePullBackOff"), "ImagePullBackOff"),
+        (unready(NEW), "ContainersNotReady"),
+    ],
+)
+def test_text_names_the_workload_its_pod_the_node_and_the_reason(kind, state, reason):
+    (regression,) = compare(app(kind, down(OTHER), up(OLD)), app(kind, down(OTHER), state))
+    assert regression.node == NEW
+    for part in (kind, "shop/web", "pod web-1", f"Node {NEW}", reason):
+        assert part in regression.text
+
+
+@pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Cluster"])
+def test_text_quotes_the_scheduler(kind):
+    after = app(kind, down(OTHER), pending(affinity=pinned_to(NEW)))
+    (regression,) = compare(app(kind, down(OTHER), up(OLD)), after)
+    assert "web-1" in regression.text
+    assert "Insufficient memory" in regression.text
+
+
+def test_text_names_the_init_container_that_crashes():
+    state = down(NEW, "PodInitializing")
+    loader = {"name": "drbd-module-loader", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    done = {"name": "setup", "ready": True, "state": {"terminated": {"exitCode": 0, "reason": "Completed"}}}
+    state["status"]["initContainerStatuses"] = [done, loader]
+    (regression,) = compare(app("DaemonSet", up(OLD)), app("DaemonSet", state))
+    assert "drbd-module-loader" in regression.text
+    assert "CrashLoopBackOff" in regression.text
+
+
+def test_text_says_why_no_pod_was_created():
+    after = app("Deployment", replicas=1)
+    after[0]["status"]["conditions"] = [
+        {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "exceeded quota"}
+    ]
+    (regression,) = compare(app("Deployment", up(OLD)), after)
+    assert "exceeded quota" in regression.text
+    assert regression.node == ""
+
+
+MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-web-0"}}]}
+DISPOSABLE = Declaration(storage_class="local", data=Data.DISPOSABLE)
+
+
+def bound_claim(*hostnames, key=HOSTNAME):
+    reference = {"namespace": "shop", "name": "data-web-0"}
+    common = {"apiVersion": "v1", "status": {"phase": "Bound"}}
+    claim = {
+        "kind": "PersistentVolumeClaim",
+        "metadata": reference,
+        "spec": {"volumeName": "pv-1", "storageClassName": "local"},
+    }
+    spec = {"storageClassName": "local", "claimRef": reference, "csi": {"driver": "topolvm.io", "volumeHandle": "1"}}
+    if hostnames:
+        spec["nodeAffinity"] = {
+            "required": {"nodeSelectorTerms": [{"matchExpressions": [term(key, "In", *hostnames)]}]}
+        }
+    return [common | claim, common | {"kind": "PersistentVolume", "metadata": {"name": "pv-1"}, "spec": spec}]
+
+
+def stranded(storage, **options):
+    after = app("StatefulSet", pending("3 node(s) had volume node affinity conflict"), **MOUNT)
+    (regression,) = compare(app("StatefulSet", up(OLD), **MOUNT) + storage, after + storage, **options)
+    return regression
+
+
+def offers_deletion(regression):
+    commands = [command for remedy in regression.remedies for command in remedy.commands]
+    return any("delete" in command and "data-web-0" in command for command in commands)
+
+
+POLICIES = {
+    "nothing": ({}, False),
+    "disposable class": ({"declarations": (DISPOSABLE,)}, True),
+    "disposable driver": ({"declarations": (Declaration("topolvm.io", data=Data.DISPOSABLE),)}, True),
+    "another class": ({"declarations": (Declaration("topolvm.io", "scratch", Data.DISPOSABLE),)}, False),
+    "external": ({"declarations": (Declaration("topolvm.io", data=Data.EXTERNAL),)}, False),
+    "checked": ({"declarations": (Declaration("topolvm.io", check="replicas"),)}, False),
+    "waived": ({"waivers": ("local-volume/shop/data-web-0",)}, True),
+    "waived as unguarded": ({"waivers": ("unguarded-volume/claim/shop/data-web-0",)}, True),
+    "another claim waived": ({"waivers": ("local-volume/shop/data-web-1",)}, False),
+}
+
+
+@pytest.mark.parametrize("case", POLICIES)
+def test_stranded_claim_is_offered_for_deletion_only_if_expendable(case):
+    policy, offered = POLICIES[case]
+    regression = stranded(bound_claim(OLD), **policy)
+    assert "data-web-0" in regression.text
+    assert offers_deletion(regression) == offered
+
+
+PLACES = {
+    "own topology key": (bound_claim(OLD, key="topology.topolvm.io/node"), {}, True),
+    "hostname differs from the name": (bound_claim("rack-1"), {"old": node(OLD, {HOSTNAME: "rack-1"})}, True),
+    "on another Node": (bound_claim(OTHER), {}, False),
+    "also on another Node": (bound_claim(OLD, OTHER), {}, False),
+    "on the network": (bound_claim(), {}, False),
+    "reused Node name": (bound_claim(OLD), {"new": node(OLD)}, False),
+    "reused hostname": (bound_claim(OLD), {"new": node(NEW, {HOSTNAME: OLD})}, False),
+    "no volume": (bound_claim(OLD)[:1], {}, False),
+    "no claim": ([], {}, False),
+}
+
+
+@pytest.mark.parametrize("case", PLACES)
+def test_claim_is_stranded_only_if_no_node_is_left_for_it(case):
+    storage, nodes, offered = PLACES[case]
+    assert offers_deletion(stranded(storage, declarations=(DISPOSABLE,), **nodes)) == offered

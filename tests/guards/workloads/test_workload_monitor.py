@@ -1,0 +1,145 @@
+"""The background reader: the 30 seconds, and clusters that cannot be read."""
+
+from contextlib import nullcontext
+from dataclasses import replace
+
+import pytest
+
+from guards.core.workloads import Comparison, WorkloadQueries, WorkloadReadings
+from guards.kube.errors import Forbidden, Malformed, Unreachable
+from guards.parameters import Parameters
+from guards.workloads.monitor import WorkloadMonitor
+from tests.support.applications import (
+    AFTER,
+    NEW,
+    OLD,
+    app,
+    baseline,
+    down,
+    restarted,
+    up,
+)
+from tests.support.kube.served import StandingClock
+from tests.support.workloads import Listing, node
+
+WORKING = [node(NEW), *app("DaemonSet", up(NEW))]
+BROKEN = [node(NEW), *app("DaemonSet", down(NEW))]
+
+
+class Watched:
+    def __init__(self, objects, **parameters):
+        self.objects = objects
+        self.error = None
+        self.reads = 0
+        self.wakes = []
+        self.clock = StandingClock(AFTER)
+        self.comparison = Comparison(baseline(app("DaemonSet", up(OLD))), NEW, AFTER)
+        settings = Parameters(cluster_name="lab", preconditions="workloads", **parameters)
+        self.monitor = WorkloadMonitor(self.session, settings, self.clock, lambda: self.wakes.append(self.clock.now()))
+        self.monitor.ask(WorkloadQueries(comparisons=(self.comparison,)))
+
+    def session(self):
+        self.reads += 1
+        if self.error:
+            raise self.error
+        return nullcontext(Listing(self.objects))
+
+    def run(self, seconds):
+        self.monitor.refresh()
+        for _ in range(seconds):
+            self.clock.wait(1)
+            self.monitor.refresh()
+        return self.monitor.readings().comparisons.get(self.comparison)
+
+
+def test_asking_does_not_read():
+    watched = Watched(WORKING)
+    assert watched.monitor.readings() == WorkloadReadings()
+    assert watched.reads == 0
+
+
+def test_withdrawn_question_is_forgotten_and_costs_no_read():
+    watched = Watched(WORKING)
+    watched.run(0)
+    watched.monitor.ask(WorkloadQueries())
+    assert watched.run(60) is None
+    assert watched.reads == 1
+
+
+def test_comparison_is_stable_after_30_seconds_and_wakes_the_run():
+    watched = Watched(WORKING)
+    assert not watched.run(29).is_stable
+    watched.wakes.clear()
+    assert watched.run(1).is_stable
+    assert watched.wakes
+
+
+@pytest.mark.parametrize(("objects", "error"), [(BROKEN, None), (WORKING, Unreachable("refused"))])
+def test_failure_restarts_the_30_seconds(objects, error):
+    watched = Watched(WORKING)
+    watched.run(15)
+    watched.objects, watched.error = objects, error
+    assert not watched.run(14).passes
+    watched.objects, watched.error = WORKING, None
+    assert not watched.run(29).is_stable
+    assert watched.run(31).is_stable
+
+
+def test_crash_between_two_reads_restarts_the_30_seconds():
+    watched = Watched(WORKING)
+    watched.run(22)
+    watched.objects = [node(NEW), *app("DaemonSet", restarted(NEW, watched.clock.now(), ago=0, count=1, ran=22))]
+    assert not watched.run(20).is_stable
+
+
+@pytest.mark.parametrize(("gap", "stable"), [(50, True), (51, False)])
+def test_long_gap_between_reads_proves_nothing(gap, stable):
+    watched = Watched(WORKING)
+    watched.run(0)
+    watched.clock.wait(gap)
+    assert watched.run(0).is_stable == stable
+
+
+def test_stable_comparison_is_still_watched():
+    watched = Watched(WORKING)
+    assert watched.run(300).is_stable
+    watched.objects = BROKEN
+    assert not watched.run(30).passes
+
+
+def test_successor_that_becomes_available_again_starts_anew():
+    watched = Watched(WORKING)
+    watched.run(40)
+    watched.comparison = replace(watched.comparison, available_at=watched.clock.now())
+    watched.monitor.ask(WorkloadQueries(comparisons=(watched.comparison,)))
+    assert not watched.run(29).is_stable
+
+
+@pytest.mark.parametrize("error", [Unreachable("refused"), Forbidden("cannot list pods"), Malformed("no items")])
+def test_unreadable_cluster_never_passes_and_has_no_baseline(error):
+    watched = Watched(WORKING)
+    watched.error = error
+    watched.monitor.ask(WorkloadQueries((NEW,), (watched.comparison,)))
+    assert str(error) in watched.run(60).error
+    reading = watched.monitor.readings().baselines[NEW]
+    assert reading.baseline is None
+    assert str(error) in reading.error
+
+
+def test_missing_successor_never_passes():
+    assert not Watched(app("DaemonSet", up(NEW))).run(0).passes
+
+
+def test_baseline_is_kept_current_while_it_is_asked_for():
+    watched = Watched(BROKEN)
+    watched.monitor.ask(WorkloadQueries((NEW,)))
+    watched.run(0)
+    assert watched.monitor.readings().baselines[NEW].baseline.workloads == ()
+    assert watched.wakes
+    watched.objects = WORKING
+    watched.run(50)
+    assert len(watched.monitor.readings().baselines[NEW].baseline.workloads) == 1
+
+
+def test_waivers_of_the_run_apply():
+    assert Watched(BROKEN, waive="workload/shop/web").run(30).is_stable
