@@ -68,7 +68,7 @@ def bound_claim(*hostnames, key=HOSTNAME):
         spec["nodeAffinity"] = {
             "required": {"nodeSelectorTerms": [{"matchExpressions": [term(key, "In", *hostnames)]}]}
         }
-    return [common | claim, common | {"kind": "PersistentVolume", "metadata": {"name": "pv-1"}, "spec": spec}]
+    return [common | claim, common | {"kind": "PersistentVolume", "metadata": {"name": "pv-1", "uid": "1"}, "spec": spec}]
 
 
 def stranded(storage, **options):
@@ -90,7 +90,7 @@ POLICIES = {
     "external": ({"declarations": (Declaration("topolvm.io", data=Data.EXTERNAL),)}, False),
     "checked": ({"declarations": (Declaration("topolvm.io", check="replicas"),)}, False),
     "waived": ({"waivers": ("local-volume/shop/data-web-0",)}, True),
-    "waived as unguarded": ({"waivers": ("unguarded-volume/claim/shop/data-web-0",)}, True),
+    "waived as unguarded": ({"waivers": ("unguarded-volume/claim/shop/data-web-0",)}, False),
     "another claim waived": ({"waivers": ("local-volume/shop/data-web-1",)}, False),
 }
 
