@@ -116,7 +116,6 @@ def _with_needs(workload: Workload, needs: Needs, node: NodeOffer) -> Workload:
 def _owner_label(pod: Pod) -> str:
     """Return a selector for the label that names the pod's owner, or "". Operators usually set one."""
     for key, value in sorted(pod.labels.items()):
-        names_replica_set = key.endswith("template-hash") and pod.owner_name.endswith(f"-{value}")
-        if value == pod.owner_name or names_replica_set:
+        if value == pod.owner_name:
             return f"{key}={value}"
     return ""

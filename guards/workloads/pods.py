@@ -54,8 +54,7 @@ class Pod:
 def read_pod(pod: Object, now: datetime) -> Pod:
     name = required(pod, "metadata", "name")
     phase = text(pod, "status", "phase")
-    owner = controller(pod) or {"kind": "Pod", "name": name}
-    owner_kind = _kind_of(owner)
+    owner_kind, owner_name = _owner_of(pod)
     # KubeVirt never restarts the container of a virtual machine, but starts the machine in another pod.
     keeps_running = text(pod, "spec", "restartPolicy") in ("", "Always") or owner_kind == VIRTUAL_MACHINE
     has_ended = phase in ("Succeeded", "Failed") or is_deleting(pod)
@@ -71,7 +70,7 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         node=text(pod, "spec", "nodeName"),
         labels=string_map(pod, "labels"),
         owner_kind=owner_kind,
-        owner_name=text(owner, "name"),
+        owner_name=owner_name,
         is_recreated=keeps_running and owner_kind not in ("Pod", "Node", "Job"),
         has_ended=has_ended,
         works=is_ready and not has_ended and not any(_is_looping(container, now) for container in containers),
@@ -81,6 +80,19 @@ def read_pod(pod: Object, now: datetime) -> Pod:
         needs=read_needs(mapping(pod, "spec")),
         claims=tuple(filter(None, claims)),
     )
+
+
+def _owner_of(pod: Object) -> tuple[str, str]:
+    """Return the kind and name. An Argo Rollout stands for its ReplicaSets, because each update creates another."""
+    owner = controller(pod)
+    if not owner:
+        return "Pod", text(pod, "metadata", "name")
+    kind = _kind_of(owner)
+    name = text(owner, "name")
+    revision = string_map(pod, "labels").get("rollouts-pod-template-hash")
+    if kind == "ReplicaSet" and revision:
+        return "Rollout.argoproj.io", name.removesuffix(f"-{revision}")
+    return kind, name
 
 
 def _kind_of(owner: Object) -> str:
