@@ -7,7 +7,7 @@ from guards.core.workloads import Baseline, Workload
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller, controller_of
 from guards.workloads.needs import HOSTNAME, Needs, NodeOffer, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import View, pods_of_controller, pods_of_owner
+from guards.workloads.view import View, pods_of_controller, pods_of_controller_on, pods_of_owner
 
 MOST_WORKLOADS = 250
 """A baseline is stored in the Lease and in the RolloutPermit, whose sizes are limited."""
@@ -72,7 +72,7 @@ def _of_controller(view: View, node: NodeOffer, controller: Controller, needs: N
         ready = 0 if _is_tied_to(node, needs) else 1
         broken = 0
     else:
-        ready = _working_replicas(view, controller)
+        ready = _working_replicas(view, node, controller)
         broken = max(controller.replicas - ready, 0)
     workload = Workload(
         kind=controller.kind,
@@ -85,13 +85,17 @@ def _of_controller(view: View, node: NodeOffer, controller: Controller, needs: N
     return _with_needs(workload, needs, node)
 
 
-def _working_replicas(view: View, controller: Controller) -> int:
+def _working_replicas(view: View, node: NodeOffer, controller: Controller) -> int:
     """The status counts a pod between two crashes as Ready, so the pods are read unless there are too many."""
-    ready = controller.ready
     if 1 < controller.replicas <= FEW_REPLICAS:
-        for pod in pods_of_controller(view, controller):
-            if pod.ready_for is not None and not _has_worked(pod):
-                ready -= 1
+        pods = pods_of_controller(view, controller)
+    else:
+        pods = pods_of_controller_on(view, controller, node.name)
+    ready = controller.ready
+    for pod in pods:
+        if pod.ready_for is not None and not _has_worked(pod):
+            ready -= 1
+    ready = min(ready, controller.replicas)  # the surge of a rolling update is not owed
     return max(ready, 1)  # the pod on this Node works, even if the status lags
 
 

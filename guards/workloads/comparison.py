@@ -12,7 +12,7 @@ from guards.workloads.claims import stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
 from guards.workloads.needs import NodeOffer, label_key
 from guards.workloads.pods import Pod
-from guards.workloads.view import View, pods_of_controller, pods_of_owner
+from guards.workloads.view import View, pods_of_controller, pods_of_controller_on, pods_of_owner
 
 MOST_REGRESSIONS = 5
 """The comparison ends after this many. Each costs further requests, and is stored in the Lease."""
@@ -89,9 +89,13 @@ def _lacks_a_waived_label(case: _Case, label: str) -> bool:
 def _of_replicas(case: _Case, workload: Workload, controller: Controller) -> Iterator[Regression]:
     # After a scale-down, the pods that were broken already may be among those that remain.
     expected = min(workload.ready, controller.replicas, max(controller.replicas - workload.broken, 1))
-    if controller.ready >= expected:
+    ready = controller.ready
+    for pod in pods_of_controller_on(case.view, controller, case.successor.name):
+        if pod.ready_for is not None and not pod.works:
+            ready = max(ready - 1, 0)  # the status counts a pod between two crashes as Ready
+    if ready >= expected:
         return
-    problem = messages.too_few(controller.ready, expected)
+    problem = messages.too_few(ready, expected)
     broken = [pod for pod in pods_of_controller(case.view, controller) if not pod.works]
     if broken:
         yield _with_its_pod(case, controller, problem, broken)

@@ -25,6 +25,8 @@ LOOPING_RESTARTS = 3
 """The restarts from which a container counts as crashing in a loop. Fewer are common while a Node starts."""
 LONGER_RUN = timedelta(seconds=20)
 """By how much a container must outlast its last run to have left a crash loop."""
+JUST_RESTARTED = timedelta(seconds=10)
+"""How long an early crash counts. The kubelet's first restart is immediate, so it can fall between two reads."""
 VIRTUAL_MACHINE = "VirtualMachineInstance.kubevirt.io"
 
 
@@ -114,16 +116,18 @@ def _container_statuses(pod: Object) -> list[Object]:
 
 
 def _is_looping(container: Object, now: datetime) -> bool:
-    """Return whether a running container has crashed repeatedly, and has not yet outlasted its last run."""
-    if (whole(container, "restartCount") or 0) < LOOPING_RESTARTS:
-        return False
+    """Return whether a running container has just crashed, or did so repeatedly and has not outlasted its last run."""
     started_at = instant(container, "state", "running", "startedAt")
     last_start = instant(container, "lastState", "terminated", "startedAt")
     last_end = instant(container, "lastState", "terminated", "finishedAt")
     if not (started_at and last_start and last_end):
         return False
     last_run = last_end - last_start
-    return last_run < BACK_OFF_RESET and now - started_at < last_run + LONGER_RUN
+    if last_run >= BACK_OFF_RESET:
+        return False
+    if (whole(container, "restartCount") or 0) < LOOPING_RESTARTS:
+        return abs(now - started_at) < JUST_RESTARTED
+    return now - started_at < last_run + LONGER_RUN
 
 
 def _reason(pod: Object, now: datetime) -> str:

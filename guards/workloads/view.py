@@ -37,6 +37,10 @@ def pods_of_controller(view: View, controller: Controller) -> list[Pod]:
     return [pod for pod in pods if controller.owns(pod) and not pod.has_ended]
 
 
+def pods_of_controller_on(view: View, controller: Controller, node: str) -> list[Pod]:
+    return [pod for pod in view.pods_on(node) if controller.owns(pod) and not pod.has_ended]
+
+
 def pods_of_owner(view: View, kind: str, namespace: str, name: str, selector: str) -> list[Pod]:
     """Return the pods of an owner whose object is not read, without those that only do a job for it."""
     pods = []
