@@ -1,6 +1,6 @@
 """Decide what worked before a replacement, and does not work after it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 
@@ -10,7 +10,7 @@ from guards.storage.unguarded.decision import Policy
 from guards.workloads import messages
 from guards.workloads.claims import stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
-from guards.workloads.needs import NodeOffer, label_key
+from guards.workloads.needs import Needs, NodeOffer, label_key
 from guards.workloads.pods import Pod
 from guards.workloads.view import View, pods_of_controller, pods_of_controller_on, pods_of_owner
 
@@ -53,7 +53,7 @@ def _of_workload(case: _Case, workload: Workload) -> Iterator[Regression]:
     controller = case.view.controller(workload.kind, workload.namespace, workload.name)
     candidates = [controller] if controller else _possibly_renamed(case, workload)
     for current in candidates:
-        yield from _lost_needs(case, workload, current)
+        yield from _lost_needs(case, workload, _current_needs(case, current))
         if current.kind == DAEMON_SET:
             yield from _of_daemon_set(case, workload, current)
         else:
@@ -105,12 +105,12 @@ def _of_replicas(case: _Case, workload: Workload, controller: Controller) -> Ite
 
 def _of_other_owner(case: _Case, workload: Workload) -> Iterator[Regression]:
     if not workload.ready:
-        yield from _lost_needs(case, workload, None)
+        # A Job may have finished, but its next run needs the same.
+        recorded = Needs(frozenset(workload.labels), resources=frozenset(workload.resources))
+        yield from _lost_needs(case, workload, [recorded])
         return
     pods = pods_of_owner(case.view, workload.kind, workload.namespace, workload.name, workload.selector)
-    if not pods:
-        return  # it was deleted or stopped
-    yield from _lost_needs(case, workload, None)
+    yield from _lost_needs(case, workload, [pod.needs for pod in pods])
     broken = [pod for pod in pods if not pod.works]
     ready = len(pods) - len(broken)
     # Its wanted number of pods is unknown. Fewer Ready ones without a further broken one count as a scale-down.
@@ -125,15 +125,28 @@ def _with_its_pod(case: _Case, owner: Workload | Controller, problem: str, broke
     return messages.broken_pod(owner, problem, pod, claims)
 
 
-def _lost_needs(case: _Case, workload: Workload, controller: Controller | None) -> Iterator[Regression]:
+def _current_needs(case: _Case, controller: Controller) -> Iterator[Needs]:
+    """Yield the needs of the template, and those of the pods, to which a webhook can have added."""
+    yield controller.needs
+    if controller.kind != DAEMON_SET:  # its pods grow with the cluster, and the one on the successor is compared anyway
+        for pod in pods_of_controller(case.view, controller):
+            yield pod.needs
+
+
+def _lost_needs(case: _Case, workload: Workload, current_needs: Iterable[Needs]) -> Iterator[Regression]:
+    """Yield what the workload had on the old Node, still needs, and does not find on the successor."""
     labels = [label for label in workload.labels if not case.successor.has_label(label)]
     resources = [resource for resource in workload.resources if resource not in case.successor.resources]
-    # A webhook can add needs to the pods, so their absence from the template counts only after an update.
-    if controller and controller.template != workload.template:
-        unmet_keys = {label_key(label) for label in controller.needs.labels if not case.successor.has_label(label)}
-        labels = [label for label in labels if label_key(label) in unmet_keys]
-        resources = [resource for resource in resources if resource in controller.needs.resources]
+    if not labels and not resources:
+        return  # this saves the request for the current needs
+    unmet_keys: set[str] = set()
+    requested: set[str] = set()
+    for needs in current_needs:
+        unmet_keys |= needs.unmet_keys(case.successor)
+        requested |= needs.resources
     for label in labels:
-        yield messages.lost_label(workload, case.successor, label)
+        if label_key(label) in unmet_keys:
+            yield messages.lost_label(workload, case.successor, label)
     for resource in resources:
-        yield messages.lost_resource(workload, case.successor, resource)
+        if resource in requested:
+            yield messages.lost_resource(workload, case.successor, resource)

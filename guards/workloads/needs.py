@@ -4,8 +4,9 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from guards.kube.fields import items, mapping, required, string_map, strings, text, texts
+from guards.kube.fields import items, mapping, required, string_map, strings, text
 from guards.kube.ports import Object
+from guards.storage.volumes import Node, Term, read_term
 
 HOSTNAME = "kubernetes.io/hostname"
 _VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)
@@ -28,6 +29,10 @@ class NodeOffer:
             return False
         return not has_values or self.labels[key] in values.split("|")
 
+    def meets_any(self, terms: tuple[Term, ...]) -> bool:
+        node = Node(self.name, self.labels, ready=True)
+        return any(term.selects(node) for term in terms)
+
     def is_volatile(self, key: str) -> bool:
         """Return whether a successor is expected to have another value for this label of the Node."""
         return self.labels[key] in (self.name, self.labels.get(HOSTNAME)) or bool(_VOLATILE_KEY.search(key))
@@ -35,12 +40,32 @@ class NodeOffer:
 
 @dataclass(frozen=True, slots=True)
 class Needs:
-    labels: frozenset[str] = frozenset()
-    """Each is `KEY`, or `KEY=VALUE|VALUE`. The terms of a node affinity are alternatives, and all are included."""
+    mandatory_labels: frozenset[str] = frozenset()
+    """Each is `KEY` or `KEY=VALUE`."""
+    terms: tuple[Term, ...] = ()
+    """The alternatives of the required node affinity."""
     resources: frozenset[str] = frozenset()
 
     def __or__(self, other: "Needs") -> "Needs":
-        return Needs(self.labels | other.labels, self.resources | other.resources)
+        mandatory_labels = self.mandatory_labels | other.mandatory_labels
+        return Needs(mandatory_labels, self.terms + other.terms, self.resources | other.resources)
+
+    @property
+    def labels(self) -> frozenset[str]:
+        """The mandatory labels and those of all alternatives, each as `KEY`, or as `KEY=VALUE|VALUE`."""
+        labels = set(self.mandatory_labels)
+        for term in self.terms:
+            for key, operator, values in term.labels:
+                if operator == "In":
+                    labels.add(f"{key}={'|'.join(values)}")
+                elif operator in ("Exists", "Gt", "Lt"):
+                    labels.add(key)
+        return frozenset(labels)
+
+    def unmet_keys(self, node: NodeOffer) -> set[str]:
+        """Return the keys of the labels for whose lack the scheduler passes over this Node."""
+        labels = self.mandatory_labels if node.meets_any(self.terms) else self.labels
+        return {label_key(label) for label in labels if not node.has_label(label)}
 
 
 def label_key(requirement: str) -> str:
@@ -62,19 +87,12 @@ def read_needs(pod_spec: Object) -> Needs:
     for container in (*items(pod_spec, "initContainers"), *items(pod_spec, "containers")):
         resources |= _special_resources(mapping(container, "resources", "requests"))
         resources |= _special_resources(mapping(container, "resources", "limits"))
-    return Needs(frozenset(_required_labels(pod_spec)), frozenset(resources))
+    terms = items(pod_spec, "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms")
+    return Needs(frozenset(_mandatory_labels(pod_spec)), tuple(map(read_term, terms)), frozenset(resources))
 
 
-def _required_labels(pod_spec: Object) -> set[str]:
+def _mandatory_labels(pod_spec: Object) -> set[str]:
     labels = {f"{key}={value}" for key, value in strings(pod_spec, "nodeSelector").items()}
-    for term in items(pod_spec, "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms"):
-        for expression in items(term, "matchExpressions"):
-            key = text(expression, "key")
-            operator = text(expression, "operator")
-            if operator == "In":
-                labels.add(f"{key}={'|'.join(texts(expression, 'values'))}")
-            elif operator in ("Exists", "Gt", "Lt"):
-                labels.add(key)
     # The scheduler passes over a Node that lacks one of these topology keys.
     for term in items(pod_spec, "affinity", "podAffinity", _REQUIRED):
         labels.add(text(term, "topologyKey"))
