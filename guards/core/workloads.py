@@ -30,7 +30,7 @@ class Workload:
     resources: tuple[str, ...] = ()
     """The extended resources and huge pages that it requests."""
     template: str = ""
-    """A digest of its pod template, which reveals an update. Empty for an owner whose object is not read."""
+    """A digest of how its pod template selects Nodes. Empty for an owner whose object is not read."""
     selector: str = ""
     """For an owner whose object is not read, a label that narrows the list of its pods."""
 

@@ -69,7 +69,7 @@ def _workload_of(view: View, node: NodeOffer, pods: list[Pod]) -> Workload | Non
 def _of_controller(view: View, node: NodeOffer, controller: Controller, needs: Needs) -> Workload:
     if controller.kind == DAEMON_SET:
         needs |= controller.needs  # in its pods, the name of the Node has replaced the template's node affinity
-        ready = 0 if _is_tied_to(node, needs) else 1
+        ready = 0 if controller.needs.names_node(node.name) or _is_tied_to(node, needs) else 1
         broken = 0
     else:
         ready = _working_replicas(view, node, controller)

@@ -51,13 +51,20 @@ def _of_workload(case: _Case, workload: Workload) -> Iterator[Regression]:
         yield from _of_other_owner(case, workload)
         return
     controller = case.view.controller(workload.kind, workload.namespace, workload.name)
-    candidates = [controller] if controller else _possibly_renamed(case, workload)
+    candidates = [controller] if controller else []
+    if controller is None or _is_left_behind(case, workload, controller):
+        candidates += _possibly_renamed(case, workload)
     for current in candidates:
         yield from _lost_needs(case, workload, _current_needs(case, current))
         if current.kind == DAEMON_SET:
             yield from _of_daemon_set(case, workload, current)
         else:
             yield from _of_replicas(case, workload, current)
+
+
+def _is_left_behind(case: _Case, workload: Workload, controller: Controller) -> bool:
+    """An operator with one DaemonSet per Node or kernel can keep the old one beside that of the successor."""
+    return not workload.ready and not _daemon_pods(case, controller)
 
 
 def _possibly_renamed(case: _Case, workload: Workload) -> list[Controller]:
@@ -67,7 +74,7 @@ def _possibly_renamed(case: _Case, workload: Workload) -> list[Controller]:
 
 
 def _of_daemon_set(case: _Case, workload: Workload, daemon_set: Controller) -> Iterator[Regression]:
-    pods = [pod for pod in case.view.pods_on(case.successor.name) if daemon_set.owns(pod)]
+    pods = _daemon_pods(case, daemon_set)
     if any(pod.works for pod in pods):
         return
     if pods:
@@ -80,6 +87,15 @@ def _of_daemon_set(case: _Case, workload: Workload, daemon_set: Controller) -> I
     if any(_lacks_a_waived_label(case, label) for label in workload.labels):
         return
     yield messages.missing_daemon(daemon_set, case.successor)
+
+
+def _daemon_pods(case: _Case, daemon_set: Controller) -> list[Pod]:
+    """Return its pods on the successor, or else those that wait to be scheduled there."""
+    pods = [pod for pod in case.view.pods_on(case.successor.name) if daemon_set.owns(pod)]
+    if pods:
+        return pods
+    unscheduled = case.view.unscheduled_pods(daemon_set.namespace)
+    return [pod for pod in unscheduled if daemon_set.owns(pod) and pod.needs.names_node(case.successor.name)]
 
 
 def _lacks_a_waived_label(case: _Case, label: str) -> bool:

@@ -14,6 +14,7 @@ from guards.workloads.pods import Pod
 DAEMON_SET = "DaemonSet"
 DEPLOYMENT = "Deployment"
 CONTROLLER_KINDS = (DAEMON_SET, DEPLOYMENT, "StatefulSet")
+_PLACEMENT_FIELDS = ("nodeName", "nodeSelector", "affinity", "tolerations")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,7 +31,7 @@ class Controller:
     """For a DaemonSet, whether every Node that its current spec selects has a pod."""
     selector: Selector
     template: str
-    """A digest of the pod template."""
+    """A digest of the fields of the pod template that select its Nodes."""
     needs: Needs
     failure: str
     """Why it cannot create a pod, if its status has a reason."""
@@ -52,7 +53,8 @@ def controller_of(pod: Pod) -> tuple[str, str]:
 
 
 def read_controller(item: Object, kind: str) -> Controller:
-    template = mapping(item, "spec", "template")
+    pod_spec = mapping(item, "spec", "template", "spec")
+    placement = [pod_spec.get(field) for field in _PLACEMENT_FIELDS]
     status = mapping(item, "status")
     is_observed = whole(status, "observedGeneration") == whole(item, "metadata", "generation")
     has_all_pods = whole(status, "currentNumberScheduled") == whole(status, "desiredNumberScheduled")
@@ -67,7 +69,7 @@ def read_controller(item: Object, kind: str) -> Controller:
         ready=whole(status, "readyReplicas") or 0,
         has_all_pods=is_observed and has_all_pods,
         selector=selector(item, "spec", "selector"),
-        template=hashlib.sha256(json.dumps(template, sort_keys=True).encode()).hexdigest()[:8],
-        needs=read_needs(mapping(template, "spec")),
+        template=hashlib.sha256(json.dumps(placement, sort_keys=True).encode()).hexdigest()[:8],
+        needs=read_needs(pod_spec),
         failure=text(failures[0], "message") if failures else "",
     )

@@ -62,6 +62,10 @@ class Needs:
                     labels.add(key)
         return frozenset(labels)
 
+    def names_node(self, name: str) -> bool:
+        """Return whether the node affinity selects this Node by its name."""
+        return any(("metadata.name", "In", (name,)) in term.fields for term in self.terms)
+
     def unmet_keys(self, node: NodeOffer) -> set[str]:
         """Return the keys of the labels for whose lack the scheduler passes over this Node."""
         labels = self.mandatory_labels if node.meets_any(self.terms) else self.labels

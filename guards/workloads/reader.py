@@ -38,6 +38,9 @@ class Reader:
     def pods_on(self, node: str) -> list[Pod]:
         return [pod for pod in self._list_pods(POD.where("spec.nodeName", node), "", "") if pod.node == node]
 
+    def unscheduled_pods(self, namespace: str) -> list[Pod]:
+        return self._list_pods(POD.where("spec.nodeName", ""), namespace, "")
+
     def pods_in(self, namespace: str, selector: str) -> list[Pod]:
         return self._list_pods(POD, namespace, selector)
 

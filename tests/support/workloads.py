@@ -56,7 +56,7 @@ def is_listed(item, kind, namespace, labels):
     metadata = item["metadata"]
     if item["kind"] != kind.name or namespace not in ("", metadata.get("namespace")):
         return False
-    fields = ("", f"metadata.name={metadata['name']}", f"spec.nodeName={item.get('spec', {}).get('nodeName')}")
+    fields = ("", f"metadata.name={metadata['name']}", f"spec.nodeName={item.get('spec', {}).get('nodeName', '')}")
     pairs = {"", *(f"{key}={value}" for key, value in metadata.get("labels", {}).items())}
     return kind.field_selector in fields and pairs.issuperset(labels.split(","))
 
