@@ -137,7 +137,7 @@ def _of_other_owner(case: _Case, workload: Workload) -> Iterator[Regression]:
 def _with_its_pod(case: _Case, owner: Workload | Controller, problem: str, broken: list[Pod]) -> Regression:
     """Name the pod that the replacement has most likely broken: one on the successor, or else an unscheduled one."""
     pod = min(broken, key=lambda pod: (pod.node != case.successor.name, bool(pod.node), pod.name))
-    claims = stranded_claims(case.view, case.baseline, case.successor.name, pod, case.policy)
+    claims = stranded_claims(case.view, case.baseline, case.successor, pod, case.policy)
     return messages.broken_pod(owner, problem, pod, claims)
 
 
