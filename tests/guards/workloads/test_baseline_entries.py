@@ -58,3 +58,43 @@ def test_at_most_250_entries_are_kept_with_daemonsets_first(total, omitted):
     recorded = baseline(objects + app("DaemonSet", up(OLD), name="zfs", namespace="zfs"))
     assert (len(recorded.workloads), recorded.omitted) == (total - omitted, omitted)
     assert recorded.workloads[0].name == "zfs"
+
+
+@pytest.mark.parametrize(
+    ("count", "ran", "ago", "works"),
+    [
+        (2, 60, 10, True),
+        (3, 60, 79, False),
+        (3, 60, 80, True),
+        (3, 599, 30, False),
+        (3, 600, 30, True),
+        (1, 600, 9, False),
+        (1, 5, -3600, True),
+    ],
+)
+def test_boundaries_of_a_crash_loop(count, ran, ago, works):
+    state = restarted(OLD, BEFORE, count=count, ran=ran, ago=ago)
+    assert bool(baseline(app("DaemonSet", state)).workloads) == works
+
+
+@pytest.mark.parametrize(("replicas", "ready"), [(50, 1), (51, 2)])
+def test_pods_on_other_nodes_are_read_only_for_a_small_workload(replicas, ready):
+    objects = app("Deployment", up(OLD), restarted(OLD, BEFORE), restarted(OTHER, BEFORE), replicas=replicas)
+    assert baseline(objects).workloads[0].ready == ready
+
+
+@pytest.mark.parametrize("reported", [0, 2], ids=["lagging status", "surge"])
+def test_single_replica_with_two_replica_sets_owes_one_pod(reported):
+    objects = app("Deployment", up(OLD)) + app("Deployment", up(OLD), version=2)[1:]
+    objects[0]["status"]["readyReplicas"] = reported
+    (workload,) = baseline(objects).workloads
+    assert (workload.ready, workload.broken) == (1, 0)
+
+
+def test_pod_of_a_deleted_controller_is_not_recorded():
+    assert baseline(app("StatefulSet", up(OLD))[1:]).workloads == ()
+
+
+def test_operator_is_recorded_with_its_label_and_without_its_jobs():
+    (workload,) = baseline(app("Cluster", up(OLD), restartPolicy="Never") + app("Cluster", up(OLD))).workloads
+    assert (workload.ready, workload.selector) == (1, "cnpg.io/cluster=web")

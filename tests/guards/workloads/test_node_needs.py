@@ -13,6 +13,7 @@ from tests.support.applications import (
     down,
     losses,
     pending,
+    pinned_to,
     requesting,
     term,
     up,
@@ -186,3 +187,51 @@ def test_daemonset_that_was_updated_to_respect_an_old_taint_holds_nothing():
     taints = {"spec": {"taints": [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]}}
     before = app("DaemonSet", up(OLD), tolerations=[{"operator": "Exists"}])
     assert losses(before, app("DaemonSet", up(OTHER)), node(OLD) | taints, node(NEW) | taints) == []
+
+
+@pytest.mark.parametrize(("observed", "scheduled", "holds"), [(2, 1, False), (1, 1, True), (2, 0, True)])
+def test_update_excuses_a_missing_daemon_only_once_it_is_carried_out(observed, scheduled, holds):
+    after = app("DaemonSet", pending(affinity=pinned_to(OTHER)), **requiring("disk", "Exists"))
+    after[0]["metadata"]["generation"] = 2
+    after[0]["status"] = {
+        "observedGeneration": observed,
+        "currentNumberScheduled": scheduled,
+        "desiredNumberScheduled": 1,
+    }
+    assert bool(losses(app("DaemonSet", up(OLD)), after)) == holds
+
+
+def test_needs_that_a_webhook_adds_outlast_an_update():
+    before = app("Deployment", up(OLD))
+    after = app("Deployment", up(OTHER), version=2)
+    for _, pod in (before, after):
+        pod["spec"] |= NEEDY
+    assert losses(before, after, EQUIPPED) == BOTH
+
+
+@pytest.mark.parametrize(
+    ("spec", "expected"),
+    [
+        ({"topologySpreadConstraints": [{"topologyKey": "disk", "whenUnsatisfiable": "DoNotSchedule"}]}, DISK),
+        ({"topologySpreadConstraints": [{"topologyKey": "disk", "whenUnsatisfiable": "ScheduleAnyway"}]}, []),
+        (
+            {
+                "affinity": {
+                    "podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "disk"}]}
+                }
+            },
+            DISK,
+        ),
+        (SSD | requiring(HOSTNAME, "Exists"), DISK),
+    ],
+)
+def test_labels_outside_the_node_affinity_are_required_too(spec, expected):
+    assert losses_after_moving(spec, EQUIPPED, node(NEW)) == expected
+
+
+def test_need_of_two_applications_is_reported_once():
+    before = app("Job", up(OLD), name="a", **NEEDY) + app("Job", up(OLD), name="b", **NEEDY)
+    assert [regression.text for regression in compare(before, [], EQUIPPED)] == [
+        "Node new-node lacks the label disk=ssd, which Job shop/a required",
+        "Node new-node offers no nvidia.com/gpu, which Job shop/a used",
+    ]

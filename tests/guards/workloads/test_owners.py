@@ -204,3 +204,32 @@ def test_application_that_is_tied_to_the_old_hostname_holds():
 )
 def test_waiver_covers_only_what_it_names(waiver, expected):
     assert losses(app("DaemonSet", up(OLD)), app("DaemonSet", down(NEW)), waivers=(waiver,)) == expected
+
+
+def test_comparison_ends_after_five_regressions():
+    before, after = [], []
+    for name in "abcdefg":
+        before += app("DaemonSet", up(OLD), name=name)
+        after += app("DaemonSet", down(NEW), name=name)
+    assert losses(before, after, waivers=("workload/shop/a",)) == [f"shop/{name}" for name in "bcdef"]
+
+
+@pytest.mark.parametrize("kind", BUILT_IN)
+@pytest.mark.parametrize(("ago", "expected"), [(9, WEB), (10, [])])
+def test_first_crash_counts_for_ten_seconds(kind, ago, expected):
+    assert losses(app(kind, up(OLD)), app(kind, restarted(NEW, AFTER, count=1, ago=ago))) == expected
+
+
+def test_rollout_is_not_taken_for_the_idle_deployment_that_it_refers_to():
+    idle = app("Deployment")
+    assert losses(idle + app("Rollout", up(OLD)), idle + app("Rollout", down(NEW))) == WEB
+
+
+def test_scale_down_to_one_broken_pod_holds():
+    assert losses(app("Deployment", up(OLD), down(OTHER)), app("Deployment", down(NEW))) == WEB
+
+
+def test_satellite_that_returns_to_a_reused_name_is_not_renamed():
+    satellite = app("DaemonSet", up(OLD), affinity=pinned_to(OLD))
+    junk = app("DaemonSet", down(OLD), name="junk", created=MEANWHILE)
+    assert losses(satellite, satellite + junk, new=node(OLD)) == []

@@ -3,7 +3,24 @@
 import pytest
 
 from guards.shared.volumes import Data, Declaration
-from tests.support.applications import NEW, OLD, OTHER, app, compare, down, pending, pinned_to, term, unready, up
+from tests.support.applications import (
+    AFTER,
+    MEANWHILE,
+    NEW,
+    OLD,
+    OTHER,
+    app,
+    compare,
+    down,
+    finished,
+    pending,
+    pinned_to,
+    restarted,
+    stamp,
+    term,
+    unready,
+    up,
+)
 from tests.support.workloads import HOSTNAME, node
 
 
@@ -68,7 +85,10 @@ def bound_claim(*hostnames, key=HOSTNAME):
         spec["nodeAffinity"] = {
             "required": {"nodeSelectorTerms": [{"matchExpressions": [term(key, "In", *hostnames)]}]}
         }
-    return [common | claim, common | {"kind": "PersistentVolume", "metadata": {"name": "pv-1", "uid": "1"}, "spec": spec}]
+    return [
+        common | claim,
+        common | {"kind": "PersistentVolume", "metadata": {"name": "pv-1", "uid": "1"}, "spec": spec},
+    ]
 
 
 def stranded(storage, **options):
@@ -120,3 +140,32 @@ PLACES = {
 def test_claim_is_stranded_only_if_no_node_is_left_for_it(case):
     storage, nodes, offered = PLACES[case]
     assert offers_deletion(stranded(storage, declarations=(DISPOSABLE,), **nodes)) == offered
+
+
+@pytest.mark.parametrize(
+    ("reason", "offered"), [("ContainerCreating", True), ("ImagePullBackOff", False), ("CrashLoopBackOff", False)]
+)
+def test_claim_on_a_reused_name_is_stranded_if_it_does_not_mount(reason, offered):
+    after = app("StatefulSet", down(OLD, reason), **MOUNT) + bound_claim(OLD)
+    (regression,) = compare(app("StatefulSet", up(OLD), **MOUNT), after, new=node(OLD), declarations=(DISPOSABLE,))
+    assert offers_deletion(regression) == offered
+
+
+def test_claim_that_is_newer_than_the_baseline_is_not_offered():
+    storage = bound_claim(OLD)
+    storage[0]["metadata"]["creationTimestamp"] = stamp(MEANWHILE)
+    assert not offers_deletion(stranded(storage, declarations=(DISPOSABLE,)))
+
+
+def test_claim_is_deleted_before_its_pod():
+    claim, pod = stranded(bound_claim(OLD), declarations=(DISPOSABLE,)).remedies[-1].commands
+    assert claim.endswith("-n shop delete pvc data-web-0 --wait=false")
+    assert pod.endswith("-n shop delete pod web-0")
+
+
+@pytest.mark.parametrize(
+    ("state", "reason"), [(finished(NEW), "Error, exit code 137"), (restarted(NEW, AFTER), "it keeps restarting")]
+)
+def test_text_describes_a_container_that_is_not_waiting(state, reason):
+    (regression,) = compare(app("DaemonSet", up(OLD)), app("DaemonSet", state))
+    assert f"container main: {reason}" in regression.text

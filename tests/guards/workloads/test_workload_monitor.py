@@ -143,3 +143,30 @@ def test_baseline_is_kept_current_while_it_is_asked_for():
 
 def test_waivers_of_the_run_apply():
     assert Watched(BROKEN, waive="workload/shop/web").run(30).is_stable
+
+
+def test_bug_in_a_read_holds_the_rollout():
+    watched = Watched(WORKING)
+    watched.error = ZeroDivisionError()
+    assert watched.run(0).error == "internal error: ZeroDivisionError()"
+
+
+def test_unchanged_answer_is_read_less_often_and_wakes_the_run_once():
+    watched = Watched(BROKEN)
+    watched.run(120)
+    assert watched.reads == 25
+    watched.run(60)
+    assert watched.reads == 29
+    assert watched.wakes == [AFTER]
+
+
+@pytest.mark.parametrize(("error", "reads"), [(None, 3), (Unreachable("refused"), 7)])
+def test_failed_baseline_is_retried_sooner_and_forgotten_when_withdrawn(error, reads):
+    watched = Watched(WORKING)
+    watched.error = error
+    watched.monitor.ask(WorkloadQueries((NEW,)))
+    watched.run(30)
+    assert (watched.reads, watched.wakes) == (reads, [AFTER])
+    watched.monitor.ask(WorkloadQueries())
+    watched.run(0)
+    assert watched.monitor.readings() == WorkloadReadings()
