@@ -25,7 +25,8 @@ def risks_of_deleting(successor, *declarations):
     spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
     metadata = {"name": "pv", "uid": "pv"}
     volume = {"kind": "PersistentVolume", "metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}
-    view = Reader(Listing([node(successor), database, pod(database, "", ready=False), claim, volume]), NOW)
+    waiting = pod(database, "old" if successor == "old" else "") | {"status": {"phase": "Pending"}}
+    view = Reader(Listing([node(successor), database, waiting, claim, volume]), NOW)
 
     workload = Workload(kind="StatefulSet", namespace="shop", name="db", ready=1)
     baseline = Baseline(node="old", hostname="old", read_at=NOW, workloads=(workload,))
