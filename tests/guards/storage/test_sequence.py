@@ -491,3 +491,49 @@ def test_refusal_keeps_its_remedies_if_the_preparation_cannot_be_undone():
         world.after()
     assert raised.value.remedies == (safe("restore it", "restore-it"),)
     assert str(raised.value).count("restore-it") == 1
+
+
+def test_evidence_may_be_used_until_its_last_second():
+    world = World(delays=[FRESH]).before()
+    world.after()
+    assert world.discarded["a"] == (300 + FRESH, FRESH)
+
+
+def test_last_attempt_is_at_the_deadline_and_a_lasting_cause_is_logged_once(capsys):
+    world = World(KEPT).before()
+    world.await_return = Mock(side_effect=Unreachable("timeout"))
+    world.refuses("timeout")
+    assert world.seconds == 900
+    assert capsys.readouterr().out.count("waiting:") == 1
+
+
+def test_only_the_step_before_a_machine_has_a_result_and_it_is_compact():
+    assert World().run(Phase.AFTER_ROLLOUT) == ""
+    assert World().run(Phase.BEFORE_MACHINE) == (
+        '{"version":1,"entry":"storage-rook","cluster":"default/homelab","machine":"w-1","node":"host",'
+        '"node_uid":"old","boot_id":"boot of old","record":{"disks":["a","b"]}}'
+    )
+
+
+def test_record_of_exactly_the_longest_result_stays_json():
+    room = 4096 - len(World(disks=[""]).run(Phase.BEFORE_MACHINE))
+    assert json.loads(World(disks=["a" * room]).run(Phase.BEFORE_MACHINE))
+
+
+def test_compressed_record_with_a_stray_character_is_unreadable():
+    world = World(disks=["a" * 5000]).before()
+    world.refuses("is unreadable", prepared=world.prepared + "!")
+
+
+def test_system_is_told_that_a_record_is_of_a_retried_successor():
+    world = World().before()
+    world.prepare = Mock(return_value=[])
+    world.run(Phase.BEFORE_MACHINE, machine="w-4", **{OTHERS: json.dumps([world.prepared])})
+    assert world.prepare.call_args.args[0].retried
+
+
+def test_refusal_keeps_its_command_if_the_preparation_cannot_be_undone():
+    world = World(errors=[Refused("no access", final=True, command="connect")]).before()
+    world.release = Mock(side_effect=Refused("the flag stays"))
+    with pytest.raises(Refused, match=r"; next: connect$"):
+        world.after()

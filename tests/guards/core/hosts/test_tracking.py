@@ -126,10 +126,20 @@ def test_revoked_permit_keeps_the_peers_that_its_checks_saw() -> None:
     assert hosts_of(tracking.with_next_hosts(poll)) == [recorded]
 
 
+def test_machine_without_a_server_is_passed_over() -> None:
+    poll = before_a_permit(cp=OLD, permits=[permit("cp-2"), permit("cp-3")])
+    poll = with_machine(poll, "cp-3", server="s-3")
+    assert [freed.machine for freed in hosts_of(tracking.with_next_hosts(poll))] == ["cp-3"]
+
+
 def test_installation_is_not_recorded_once_the_machine_is_leaving() -> None:
-    poll = before_a_permit(cp="old+deleting old new", w=OLD, permits=[permit("cp-1"), permit("cp-2")])
-    poll = with_machine(poll, "cp-2", server="s-2")
-    assert [freed.machine for freed in hosts_of(tracking.with_next_hosts(poll))] == ["cp-2"]
+    poll = before_a_permit(cp=NEW, w="old+leaving old old", permits=[permit("w-old", 2)])
+    assert hosts_of(tracking.with_next_hosts(with_machine(poll, "w-1", server="s-1"))) == []
+
+
+def test_mark_that_is_set_during_the_deletion_is_recorded() -> None:
+    poll = with_machine(poll_with(host(IN_USE, 1), w="deleting new new"), "w-1", skips_remediation=True)
+    assert hosts_of(tracking.with_departures(poll)) == [host(IN_USE, 1, marked=True)]
 
 
 SERVERS = {

@@ -20,6 +20,7 @@ from guards.core.remediation.silence import note_answers
 from guards.core.run_state import Milestone, Rank, RunState
 from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
 from tests.support.messages import says
+from tests.support.remediation.stuck_worlds import stuck
 
 HOUR = timedelta(hours=1)
 STUCK = down("w-1", addresses=("10.0.0.1",), resource_version="77", kubelet_silent=True)
@@ -209,3 +210,21 @@ def test_run_ends_when_no_further_remediation_action_is_possible_for_a_stuck_mac
     said, exhausted = advised(act(state=State.UNPROVEN, minutes=50), maxRemediations="5")
     assert exhausted
     assert says(said, "[R-ladder]", "Machine w-1", "11:10:00 UTC")
+
+
+@pytest.mark.parametrize(
+    ("booted", "uptime", "asked", "state"),
+    [(-30, 90, 60, State.PROVEN), (-31, 90, 60, State.SENT), (-30, 91, 60, State.SENT), (0, 3600, 3600, State.SENT)],
+)
+def test_reboot_is_proven_by_both_the_boot_time_and_a_shorter_uptime(booted, uptime, asked, state) -> None:
+    """The times are seconds after the request, at which the machine had been up for an hour."""
+    reply = replace(answer(STUCK.node), boot_time=int(after(booted).timestamp()), up_for=timedelta(seconds=uptime))
+    assert proof_of(act(), make_poll(snapshot(STUCK)), Round(after(asked), {STUCK.uid: reply}, {})) is state
+
+
+def test_stuck_machine_without_an_objection_gets_an_order() -> None:
+    assert stuck(WORKERS, Action.REBOOT).order().rung.action is Action.REBOOT
+
+
+def test_machine_that_is_not_remediated_is_named_with_its_last_milestone() -> None:
+    assert "has a node" in advised(maxRemediations="0")[0]

@@ -49,3 +49,7 @@ def test_talosconfig_that_expires_within_ten_minutes_is_unusable(left: timedelta
     said = why_not("os:operator", left=left)
     assert told in (said or "")
     assert (said is None) is (not told)
+
+
+def test_refusal_of_an_admin_names_the_flag() -> None:
+    assert why_not("os:admin").endswith(" --allow-talos-admin")

@@ -12,6 +12,7 @@ from guards.core.poll import Poll
 from guards.core.remediation.ladder import Rung
 from guards.core.remediation.objections import Case, objections
 from guards.core.run_state import RunState, Streak
+from guards.shared.values import Deletion
 from tests.support.core.builders import (
     CLUSTER,
     CP,
@@ -113,3 +114,19 @@ def test_machine_is_not_remediated_if_its_talos_query_fails_for_a_reason_other_t
 
 def test_deleting_cluster_blocks_remediation() -> None:
     assert rules(snapshot(STUCK, *OTHERS, cluster=replace(CLUSTER, deleting=True))) == {"R-deleting"}
+
+
+@pytest.mark.parametrize(
+    ("action", "name", "forbidden"),
+    [(Action.DELETE, "w-1", True), (Action.DELETE, "w-2", False), (Action.REBOOT, "w-1", False)],
+)
+def test_unsafe_deletion_forbids_only_the_delete_of_its_own_machine(action: Action, name: str, forbidden: bool) -> None:
+    pools = (pool(CP), pool(WORKERS, deletions=(Deletion(name, None, "", "no hook", endless_drain=False),)))
+    assert ("R-hook" in rules(snapshot(STUCK, *OTHERS, pools=pools), action)) is forbidden
+
+
+def test_machine_that_talos_reports_as_healthy_points_to_the_controllers() -> None:
+    answers = Round(NOON, {STUCK.uid: replace(answer(STUCK), ready=True)}, {})
+    poll = Poll(snapshot(STUCK, *OTHERS), STEADY, parameters())
+    findings = objections(Case(STUCK, Rung(Action.REBOOT, ""), poll, LeaseState(), answers))
+    assert any(finding.rule == "R-sight" and "controllers" in str(finding.remedies) for finding in findings)

@@ -2,6 +2,7 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.gate import commands
 from guards.core.request_record import Ending, Origin, RequestRecord
 from guards.core.requests.admission import after_admitting, after_declining, declined, overtaken
 from guards.core.requests.continuation import next_run_name
@@ -99,3 +100,46 @@ def test_the_backstops_run_inherits_the_scope_and_the_count_of_fruitless_runs():
     record = recorded(origin=Origin.BACKSTOP)
     request = after_admitting(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request
     assert (request.asked_scope, request.fruitless) == (Scope.ALL, 1)
+
+
+def test_a_run_or_a_stop_in_the_same_second_does_not_decline_the_event():
+    assert verdict(last=last_run(0, age=0)) is None
+    assert verdict(record=replace(OLDER, stopped_at=after(-3600))) is None
+
+
+def test_a_run_of_another_control_plane_covers_no_generation():
+    assert verdict(record=NONE, last=replace(last_run(0), generations={}), tcpGeneration="1") is None
+
+
+def test_a_refusal_offers_a_run():
+    poll = polled(tcpGeneration="2", maxRemediations="1")
+    result = declined(poll, replace(OLDER, stopped_at=after(-60)), EVENT, None)
+    (remedy,) = result.findings[0].remedies
+    assert result.decision == result.label == "refused"
+    assert (remedy.text, remedy.command) == ("start a run if you want the rollout", commands.submit(poll))
+
+
+@pytest.mark.parametrize(("name", "started"), [("created", ""), ("other", "created")])
+def test_a_declined_run_of_the_backstop_makes_way_for_the_next(name, started):
+    record = replace(OLDER, started="created")
+    assert after_declining(polled(), record, submission(Origin.BACKSTOP, name)).started == started
+
+
+def test_a_declined_event_leaves_a_run_of_the_workers_and_later_generations():
+    assert after_declining(polled(seen("w-1", generation=3), tcpGeneration="2"), OLDER, EVENT) == recorded()
+
+
+@pytest.mark.parametrize(
+    ("origin", "initialized", "ending"),
+    [(Origin.TRIGGER, False, Ending.STOPPED), (Origin.TRIGGER, True, None), (Origin.PERSON, False, None)],
+)
+def test_an_event_lifts_no_stop_of_a_cluster_without_a_status(origin, initialized, ending):
+    poll = polled(seen(generation=3, control_plane_initialized=initialized), tcpGeneration="2")
+    record = after_admitting(poll, replace(OLDER, ending=Ending.STOPPED), submission(origin, "new"))
+    assert (record.ending, record.generation) == (ending, 2)
+
+
+def test_a_persons_request_is_recorded_and_the_backstop_never_widens_it():
+    record = after_admitting(polled(scope=CP), NONE, submission())
+    assert record == recorded(None, scope=CP)
+    assert after_admitting(polled(scope=CP), record, submission(Origin.BACKSTOP, "new")).request.asked_scope is CP

@@ -3,12 +3,13 @@ from dataclasses import replace
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.request_record import Ending, Origin
+from guards.core.request_record import Ending, Origin, with_generation
 from guards.core.requests.continuation import after_a_pass, arguments_of_next_run, fruitless_runs, next_run_name
 from guards.core.run_state import RunState
-from guards.parameters import BackstopStarts
+from guards.parameters import BackstopStarts, Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after
 from tests.support.core.requests import polled, recorded, seen
+from tests.support.gate.polls import NEW, OLD, make_poll
 
 CLOSED = replace(recorded(None), request=None)
 CASES = {
@@ -78,3 +79,23 @@ def test_a_request_closes_only_once_the_cluster_has_settled():
 def test_work_waits_from_the_first_pass_that_sees_it():
     assert after_a_pass(polled(), CLOSED).waiting_since == NOON
     assert after_a_pass(polled(), replace(CLOSED, waiting_since=after(-9))).waiting_since == after(-9)
+
+
+def test_work_that_is_gone_no_longer_waits():
+    assert after_a_pass(polled(seen("", age=5)), replace(CLOSED, waiting_since=NOON)) == CLOSED
+
+
+@pytest.mark.parametrize(("outdated", "asked", "expected"), [("w-1", "all", "all"), ("cp-1", CP, CP)])
+def test_a_change_that_has_rested_is_started_within_the_asked_scope(outdated, asked, expected):
+    assert next_run(seen(outdated, age=600), recorded(Ending.SUCCEEDED, scope=Scope(asked))) == {"scope": expected}
+
+
+@pytest.mark.parametrize(("workers", "expected"), [(OLD, {"scope": WORKERS}), (NEW, None)])
+def test_an_enforced_cluster_gets_a_run_only_for_a_removal(workers, expected):
+    poll = make_poll(w=workers)
+    record = with_generation(recorded(Ending.SUCCEEDED), poll.snapshot)
+    assert arguments_of_next_run(poll, record, LeaseState(), BackstopStarts.ALL) == expected
+
+
+def test_work_that_waits_anew_gets_another_name():
+    assert next_run_name(seen(), CLOSED) != next_run_name(seen(), replace(CLOSED, waiting_since=NOON))

@@ -4,9 +4,19 @@ import pytest
 
 from guards.core.lease_state import LeaseState
 from guards.core.request_record import ENDED, HELD, RECOVERED, Ending, RequestRecord
-from guards.core.requests.notices import Notice, UnfinishedRun, is_due, of_unfinished_runs, of_waiting_work
+from guards.core.requests.notices import (
+    Notice,
+    UnfinishedRun,
+    is_due,
+    of_unfinished_runs,
+    of_waiting_work,
+    without_old_topics,
+)
+from guards.core.rollout.advance import advance
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import last_run, polled, recorded, seen
+from tests.support.gate import polls
+from tests.support.golden_cases import assert_golden
 
 
 @pytest.mark.parametrize(("is_deliberate", "period"), [(False, 86400), (True, 7 * 86400)])
@@ -56,3 +66,33 @@ def test_the_notice_of_waiting_work(state, ending, exit, topic, pages, offers_a_
     assert (notice.topic, not notice.is_deliberate) == (topic, pages)
     assert offers_a_run in (None, "submit" in commands)
     assert "--after-machine" not in commands
+
+
+def test_a_topic_is_forgotten_after_a_week():
+    record = RequestRecord(notified={HELD: NOON, ENDED: after(1)})
+    assert list(without_old_topics(record, after(7 * 86400)).notified) == [ENDED]
+
+
+def test_the_advice_for_a_stalled_run():
+    run = UnfinishedRun("active", "active", False, False, after(-9000))
+    assert_golden("requests", "stalled run", of_unfinished_runs(polled(), [run], LeaseState()))
+
+
+SOAKING = {"w": "old old just-ready", "records": [polls.record("w", "w-3")]}
+LEFT_OVER = {
+    "stopped in a soak": (Ending.STOPPED, SOAKING | {"canary": polls.SOAK}),
+    "stopped without a soak": (Ending.STOPPED, SOAKING),
+    "stopped while a machine starts": (
+        Ending.STOPPED,
+        {"w": "old old", "records": [polls.record("w")], "cp": "new new rebooting"},
+    ),
+    "no run": (None, {"w": polls.OLD}),
+}
+
+
+@pytest.mark.parametrize("case", LEFT_OVER)
+def test_the_advice_for_waiting_work(case):
+    ending, facts = LEFT_OVER[case]
+    poll = polls.make_poll(**facts)
+    notice = of_waiting_work(advance(poll.run_state, poll.snapshot, poll.parameters), recorded(ending), LeaseState())
+    assert_golden("requests", case, notice.findings[0])

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from guards.core import request_record
 from guards.core.request_record import ENDED, Ending, Origin, RequestRecord, specs_of, with_ending
+from guards.core.requests.lost_events import ControlPlaneGeneration
 from tests.support.core.builders import CLUSTER, NOON, after
 from tests.support.core.requests import recorded, seen
 
@@ -47,3 +48,10 @@ def test_stop_of_any_run_is_recorded_and_outlasts_later_endings():
     stopped = with_ending(recorded(None), "other", Ending.STOPPED, after(0.5))
     assert stopped == replace(recorded(Ending.STOPPED), stopped_at=NOON)
     assert with_ending(stopped, "earlier", Ending.LOST_POD, after(9)) == stopped
+
+
+def test_record_covers_the_generations_of_its_own_control_plane():
+    generation = ControlPlaneGeneration("default", "cp", recorded().control_plane_uid, 2, "homelab", False, NOON)
+    assert generation.is_in(recorded())
+    assert not replace(generation, generation=3).is_in(recorded())
+    assert not replace(generation, uid="restored").is_in(recorded())
