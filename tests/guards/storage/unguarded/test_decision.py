@@ -67,6 +67,10 @@ def test_advice(case) -> None:
     [
         ({}, False),
         (DISPOSABLE, True),
+        (
+            {"declarations": (Declaration(storage_class="fast", data=Data.EXTERNAL),), "waivers": ("local-volume",)},
+            False,
+        ),
         ({"declarations": (Declaration(storage_class="fast", check="copies"),)}, False),
         ({"waivers": ("local-volume/db/v0",)}, True),
         ({"waivers": ("local-volume/db/other",)}, False),

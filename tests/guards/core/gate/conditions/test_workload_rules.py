@@ -27,7 +27,7 @@ from guards.core.workloads import (
 )
 from guards.shared.remedies import Risk, safe
 from tests.support.core.builders import NOON, after
-from tests.support.gate.builders import removal
+from tests.support.gate.builders import opened, removal
 from tests.support.gate.polls import (
     OLD,
     SOAK,
@@ -45,6 +45,7 @@ from tests.support.hooks.polls import hooks
 BASELINE = Baseline(node="node-w-0", read_at=NOON, workloads=(Workload(kind="Deployment", namespace="a", name="web"),))
 LATER = replace(BASELINE, read_at=after(1))
 RECORD = record("w", "w-3", baseline=BASELINE, available_at=after(-900))
+UNUSED = opened("w-1", pool="workers/w", baseline=BASELINE)
 WEB = Regression("a/web", "web is down", "node-w-1", (safe("inspect web"), safe("free its claim")))
 
 
@@ -204,7 +205,7 @@ def test_only_a_fresh_read_of_its_own_node_is_a_baseline(name, age, expected):
 
 
 def test_baseline_from_before_the_permit_or_the_hooks_outranks_a_later_read():
-    permitted = compared(records=[replace(RECORD, name="w-1", departed_at=None)])
+    permitted = compared(records=[UNUSED], permits=[permit("w-old", 1)])
     prepared = compared(run_state={"preparations": {"w-1": Preparation(1, "drain", NOON, NOON, baseline=BASELINE)}})
     assert known_baseline(with_read(permitted), "w-1") == known_baseline(with_read(prepared), "w-1") == BASELINE
     assert kept_baseline(compared(), "w-0") is None
@@ -266,3 +267,15 @@ def test_baselines_of_two_rivals_are_read_and_a_kept_one_is_not():
     for number in range(1, 5):
         poll = with_machine(poll, f"w-{number}", created_at=after(number - 300 * 86400))
     assert workload_queries(poll).nodes == ("node-w-2", "node-w-3")
+
+
+def test_baseline_of_a_permit_that_has_lapsed_is_not_kept():
+    assert kept_baseline(compared(records=[UNUSED, RECORD]), "w-1") is None
+
+
+@pytest.mark.parametrize(("stuck_after", "urgent"), [("11m", True), ("12m", False)])
+def test_successor_that_went_down_after_its_checks_holds_the_next_machine(stuck_after, urgent):
+    poll = compared(w="old old broken", records=[replace(RECORD, checked=True)], stuck_after=stuck_after)
+    (wait,) = waits_before(poll, "w-1")
+    assert (wait.key, wait.urgent, wait.about) == ("w-0", urgent, "the workloads of w-0")
+    assert wait.remedies[-1].command.endswith("--workloads")
