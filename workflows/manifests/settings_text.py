@@ -18,6 +18,7 @@ from workflows.yamls.plain import is_plain
 
 _UNSAFE = r"\{(?=\{)|\$|[^\x20-\x7e]"
 _ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}
+_CANARY_COMMENT = "# canary holds the keys soak and approval of the config file.\n"
 
 
 class _Verbatim(str):
@@ -42,7 +43,10 @@ def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] 
     if len(heirs) > 1:
         for heir in heirs:
             heir["soak"] = _Verbatim(f"&soak {_scalar(heir['soak'])}" if heir is heirs[0] else "*soak")
-    return "".join(f"{line}\n" for line in _lines(document))
+    text = "".join(f"{line}\n" for line in _lines(document))
+    if any("canary" in settings for settings in document.values()):
+        return _CANARY_COMMENT + text
+    return text
 
 
 def _structure(name: str, text: str) -> Any:

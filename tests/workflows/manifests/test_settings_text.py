@@ -56,6 +56,7 @@ def inputs(exported: dict[str, Any]) -> list[dict[str, Any]]:
 def test_settings_are_exported_as_structured_yaml() -> None:
     assert site_values(site_with(POOLS, {"windows": []}, query='up{job="a"}')) == (
         """\
+# canary holds the keys soak and approval of the config file.
 defaults:
   windows:
     - "22:00 6h"
