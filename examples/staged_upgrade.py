@@ -1,6 +1,7 @@
 """Roll out a commit to staging, run a smoke test, and roll it out to production. A bad commit undoes itself.
 
 If staging's first new machine never becomes Ready, the Workflow reverts the commit, rolls staging back, and fails.
+It does not revert a minor upgrade, a revert, or one of several new commits.
 docs/python.md#a-commit-that-undoes-itself has the setup.
 
     python staged_upgrade.py | kubectl apply -f -

@@ -45,6 +45,8 @@ freed-host:
     host, [withholds the reboot](hosts.md#a-withheld-reboot) to protect data, or needs your help with the reboot or the wipe.
   do: Follow the message if it asks you to act. **A reboot lets Sidero erase all disks of the host, so make sure that their data exists
     elsewhere.** Do not reset a host while it is being wiped.
+    The waivers are `last-copy/MACHINE` for another deleted Machine, `last-copy/NAMESPACE/NAME` for data without another copy, and
+    `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
   do: Follow the message, or run `capi-rollout doctor`.
@@ -107,7 +109,7 @@ repair-after:
   do: Wait, or bring the machine back.
 replacement:
   means: The run reports on the replacement of one machine. A replacement is *open* from the removal of the old machine until the new one is
-    available, and its hooks, soak time and checks have passed. Meanwhile it can hold the next machine.
+    available, its hooks, soak time and checks have passed, and any [baseline](workloads.md) works again. Meanwhile it can hold the next machine.
   do: Wait if a run is active. Otherwise submit one, unless the message says that none is needed. **Closing a replacement with `gate skip`
     can let the next machine go before the data is rebuilt.**
 retry:
@@ -203,6 +205,7 @@ removed-flag:
 storage-setup:
   means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild. Or the entry
     says that the disks are kept, and your provider erases them.
+    With LINSTOR's `apiTLS`, a volume without a known count holds its machines, and one that the metrics lack holds them all.
   do: Change the setting that the message names. **If you waive `storage-setup/NAMESPACE/NAME`, lost copies may not be rebuilt.**
 talos-config:
   means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`

@@ -16,10 +16,21 @@ Put these hooks under the cluster's `controlPlane`:
           workloadRules:
             - {apiGroups: [""], resources: [nodes], verbs: [list, patch]}
 
-The drain is partial. It runs before the permit, and every check must still pass afterwards, so storage and databases
-stay on the Node. So do the pods in `keep_namespaces`, and those with the label `cluster.x-k8s.io/drain: skip`.
+The hook cordons the Node, waits until CloudNativePG has moved its primaries, and evicts the pods. It respects
+PodDisruptionBudgets. It skips a Node that is not Ready, and never lifts a cordon that it found in place.
+
+The drain is partial, because every check must still pass afterwards. These pods stay, and still stop abruptly:
+
+- DaemonSet pods, static pods, pods without a controller, and the pods of the run.
+- Ceph daemons, CloudNativePG instances, and pods whose PersistentVolume has a node affinity or a host path.
+- Pods in `keep_namespaces`. To replace that list, set `with: {keep_namespaces: "storage,vault"}`.
+- Pods with the label `cluster.x-k8s.io/drain: skip`. Set it on an application that has a check but fits on no
+  other Node.
 
 After `seconds`, the hook uncordons the Node and fails. Keep that below the hook's `timeout`, which is 10m by default.
+After Argo's Terminate, the Node can stay cordoned until the next rollout.
+
+The hook has not been tested on real Talos nodes, or with a real CloudNativePG.
 """
 
 from hera.workflows import script

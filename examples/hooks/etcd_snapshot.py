@@ -11,6 +11,9 @@ fails. The volume must be outside the cluster that is replaced, such as an NFS e
     talosctl -n 192.168.10.11 config new default.homelab --roles os:etcd:backup --crt-ttl 8760h
     talosctl --talosconfig default.homelab config node 192.168.10.11
     kubectl -n argo create secret generic etcd-backup --from-file=default.homelab
+    rm default.homelab
+
+The hook also fails once that credential expires, here after a year.
 
 A snapshot contains every Secret of the cluster. Each run writes one file, and nothing deletes old ones.
 """
