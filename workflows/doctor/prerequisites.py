@@ -3,10 +3,10 @@
 from dataclasses import dataclass, replace
 
 from guards.shared.cli_hints import cli_hint
-from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, examine
+from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, Check, examine
 from workflows.doctor.checks import trigger
 from workflows.doctor.facts import Facts
-from workflows.doctor.rows import Mark
+from workflows.doctor.rows import Mark, Row
 from workflows.doctor.table import distinct, next_command
 from workflows.site import Site
 
@@ -38,11 +38,15 @@ def unmet(facts: Facts) -> Unmet:
             upgrades.append(row.upgrade)
             is_unsupported |= row.mark is Mark.BAD
         elif row.mark is Mark.BAD or check.name not in _IN_THE_NOTES:
-            warnings.append(f"warning: {row.seen} [{check.name}]. Next: {next_command(check, row)}")
+            warnings.append(as_warning(check, row))
     if trigger.lacks_its_bus(facts):
         bus = f"EventBus {facts.site.trigger_namespace}/{facts.site.events.event_bus.name}"
         warnings.append(f"warning: {bus} does not exist, so commits start no runs. Next: {trigger.NAME_THE_BUS}")
     return Unmet(tuple(dict.fromkeys(upgrades)), is_unsupported, tuple(warnings))
+
+
+def as_warning(check: Check, row: Row) -> str:
+    return f"warning: {row.seen} [{check.name}]. Next: {next_command(check, row)}"
 
 
 def in_order(site: Site, upgrades: tuple[str, ...], last: str) -> str:

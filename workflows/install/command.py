@@ -124,7 +124,7 @@ def _run_doctor(client: "Client", installed: "Setup") -> None:
 
     say("Checking the installation, which may take a minute to start")
     findings = setup.check(client, installed.site, installed.to_connect)
-    problems = [(check, row) for check, row in findings if row.mark is not Mark.GOOD]
+    problems = setup.left_to_show(findings, installed.notes)
     if problems:
         emit(None, Output.TABLE, table=coloured(lines(problems, readable_width())), name="")
     say(summary(findings))

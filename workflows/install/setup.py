@@ -19,6 +19,7 @@ from workflows.doctor.collect import look, read
 from workflows.doctor.expected import namespaces
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Mark, Row
+from workflows.doctor.table import distinct
 from workflows.holding.deployments import dotted
 from workflows.init import event_bus, management
 from workflows.install import access, config, gates, manifests, sync_period, unconnected
@@ -162,3 +163,14 @@ def check(client: Client, site: Site, to_connect: Sequence[Cluster] = ()) -> lis
         if not is_starting or client.now() > deadline:
             return findings
         client.wait(PAUSE_SECONDS)
+
+
+def left_to_show(findings: list[tuple[Check, Row]], notes: Sequence[Note]) -> list[tuple[Check, Row]]:
+    """Return the failures, and the warnings that were not among the notes before the installation."""
+    rows = []
+    for doctor_check, row in distinct(findings):
+        if row.mark is Mark.GOOD:
+            continue
+        if row.mark is Mark.BAD or prerequisites.as_warning(doctor_check, row) not in notes:
+            rows.append((doctor_check, row))
+    return rows

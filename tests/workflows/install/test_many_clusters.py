@@ -5,9 +5,11 @@ from dataclasses import replace
 import pytest
 
 from workflows.doctor.catalogue import CHECKS
-from workflows.doctor.rows import unknown
+from workflows.doctor.prerequisites import as_warning
+from workflows.doctor.rows import bad, good, unknown
 from workflows.doctor.table import distinct
 from workflows.init import found
+from workflows.install.setup import left_to_show
 
 
 @pytest.mark.thorough
@@ -30,3 +32,10 @@ def test_warning_of_six_clusters_is_printed_once(run, cluster, monkeypatch, comm
 def test_rows_are_merged_only_if_their_advice_is_the_same():
     rows = [unknown("old", advice).about(name) for name, advice in {"a": "fix", "b": "wait", "c": "fix"}.items()]
     assert [row.seen for _, row in distinct((CHECKS[0], row) for row in rows)] == ["a, c: old", "b: old"]
+
+
+def test_install_repeats_a_failure_but_no_warning():
+    check, old, new, failure = CHECKS[0], unknown("old"), unknown("new"), bad("broken")
+    notes = [as_warning(check, old.about("a, b")), as_warning(check, failure)]
+    rows = [good("fine"), old.about("a"), old.about("b"), new, failure]
+    assert left_to_show([(check, row) for row in rows], notes) == [(check, new), (check, failure)]
