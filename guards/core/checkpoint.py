@@ -18,7 +18,7 @@ SHARPEST = timedelta(seconds=30)
 
 If the last Lease renewal is further in the future than this, the two clocks are assumed to disagree.
 """
-UNANSWERED = timedelta(days=14)
+OPEN_ENDED_SUSPENSION = timedelta(days=14)
 """How long the CapiRolloutHeld alert treats a run as active while the run is suspended, waiting for an operator.
 
 Such a suspension has no end time, so this length is assumed.
@@ -40,7 +40,9 @@ def suspended(run_state: RunState, wait: Wait, now: datetime) -> RunState:
         "connected", "clock", "downtimes", "damage", "last_copies", "freed_hosts", "host_awaited_at",
     )  # fmt: skip
     carried = {name: getattr(run_state, name) for name in kept}
-    return RunState(**carried, suspensions=run_state.suspensions + 1, suspended_until=wait.until or now + UNANSWERED)
+    return RunState(
+        **carried, suspensions=run_state.suspensions + 1, suspended_until=wait.until or now + OPEN_ENDED_SUSPENSION
+    )
 
 
 def handed_back(run_state: RunState, now: datetime) -> RunState:

@@ -1,4 +1,9 @@
-"""What a run knows of the Sidero Servers that its rollout frees. Timestamps use the API server's clock."""
+"""What a run knows of the Sidero Servers that its rollout frees.
+
+A host is "freed" when its Machine is deleted. Sidero must wipe the host before the successor can use it, and does so at
+its next network boot. Without a BMC, Sidero cannot trigger that boot, so a person or the run must reboot the host.
+`guards.core.hosts` has the decisions. Timestamps use the API server's clock.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime

@@ -23,6 +23,8 @@ SKEW = timedelta(seconds=8)
 
 @dataclass(frozen=True, slots=True)
 class NodeLease:
+    """The Lease that a kubelet renews to show that it is alive, as one read returned it."""
+
     node: str
     renewal: str
     """`renewTime` as written. It is only compared with itself, because the kubelet's clock can be wrong."""
@@ -32,6 +34,8 @@ class NodeLease:
 
 
 class Pulse(Enum):
+    """Whether a Node's kubelet is renewing its Lease."""
+
     FRESH = auto()
     AWAITED = auto()
     """No renewal has been seen yet, and none is overdue."""

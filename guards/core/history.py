@@ -20,7 +20,7 @@ class State(StrEnum):
     """The Machine is new and has not been Ready yet."""
     DOWN = "not Ready"
     UNSEEN = "not seen"
-    """The workload cluster is unreachable, so the state is unknown (G4)."""
+    """The workload cluster is unreachable, so the state is unknown."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,10 @@
 
 This is a second opinion. It reads only the listed objects and the parameters, and shares no logic with the gate's
 holds, which are stricter. So a violation is a bug in the holds, and never a reason to wait.
+
+Each invariant, such as `_quorum`, states its rule in its docstring, and returns how it is violated or "" if it holds. A
+permit "takes" the available machines that it would remove. Its "cost" is the number of replicas that are then left
+without an available machine, so taking a surplus machine costs nothing.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""What was last asked of a Cluster, and how that ended. The Lease keeps it, so it outlives every Workflow.
+"""The record of the latest rollout that was requested for a Cluster, and of how its run ended.
+
+The Lease keeps the record, so it outlives every Workflow. `guards.core.requests` uses it to recognize a repeated
+trigger event, to keep a stopped rollout stopped, and to decide whether the backstop may continue an interrupted one.
 
 Field names and enum values are stored: never rename one. Timestamps use the API server's clock.
 """
@@ -121,7 +124,10 @@ def control_plane_of(snapshot: Snapshot) -> Pool | None:
 
 
 def specs_of(snapshot: Snapshot) -> Specs:
-    """Workers count with their replicas, because a scale-down can need permits too."""
+    """Return the fingerprints of the pools' current specs.
+
+    Workers count with their replicas, because a scale-down can need permits too.
+    """
     control_plane = [f"{pool.uid} {pool.generation}" for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
     workers = []
     for pool in snapshot.pools_of(Scope.WORKERS):
@@ -165,6 +171,7 @@ def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequ
 
 
 def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
+    """Record that a person has stopped the rollout at this time."""
     # The timestamps with which it is compared have whole seconds.
     return replace(record, ending=Ending.STOPPED, stopped_at=at.replace(microsecond=0))
 

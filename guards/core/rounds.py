@@ -86,7 +86,12 @@ class HookRun:
 
 @dataclass(frozen=True, slots=True)
 class Preparation:
-    """The latest call of before hooks for a machine that has not left yet. Times are the API server's."""
+    """The latest call of before hooks for a machine that has not left yet. Times are the API server's.
+
+    The effect of a hook can wear off. If the machine is held for more than LONGEST_HOLD after its hooks, the
+    preparation is stale and the hooks run again. After MOST_REPEATS repeats it is exhausted, and an operator must
+    decide.
+    """
 
     round: int
     hooks: str

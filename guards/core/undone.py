@@ -1,4 +1,8 @@
-"""Say what a stop has left undone. It needs no poll, so that the `report` step can say it too."""
+"""Describe the work that is left undone when an operator stops a run in the middle of a replacement.
+
+Cluster API carries on with a removal that has begun, but nothing runs its hooks or reboots its host any more. These
+functions take no `Poll`, so that the `report` step can use them too.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,8 @@
-"""How a run's Workflow grows, in stored bytes after Argo's compression. `scripts/bench --size` checks the figures."""
+"""How a run's Workflow grows, in stored bytes after Argo's compression. `scripts/bench --size` checks the figures.
+
+Each round adds nodes to the Workflow's status, and Argo limits the size of that object. A large cluster with many hooks
+can therefore need more than one run.
+"""
 
 from guards.parameters import Parameters
 from guards.shared.hooks import Phase, hooks_of
@@ -13,22 +17,22 @@ NO_ROOM = "no-room"
 """The key of the finding with which a run ends at that size."""
 ROOM = FULL - 160_000
 """What the templates and the other steps leave for the rounds."""
-_ROUND = 850
-_PHASES = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
-_HOOK = 700
+_BYTES_PER_ROUND = 850
+_BYTES_PER_PHASE = {Phase.BEFORE_MACHINE: 350, Phase.AFTER_MACHINE: 600}
+_BYTES_PER_HOOK = 700
 """For a hook that returns little. Each byte of a `beforeMachine` result is stored several times."""
-_STORAGE_STEP = 2_200
+_BYTES_PER_STORAGE_STEP = 2_200
 """For a record like that of Rook with four OSDs."""
 
 
 def bytes_per_machine(parameters: Parameters, pool_key: str) -> int:
     """Estimate what the round of one machine of this pool adds to the Workflow."""
     storage_steps = {entry.name for entry in parse_storage(parameters.storage)}
-    size = _ROUND
-    for phase, overhead in _PHASES.items():
+    size = _BYTES_PER_ROUND
+    for phase, overhead in _BYTES_PER_PHASE.items():
         names = hooks_of(parameters.hooks, phase, [pool_key])
         if names:
             size += overhead
         for name in names:
-            size += _STORAGE_STEP if name in storage_steps else _HOOK
+            size += _BYTES_PER_STORAGE_STEP if name in storage_steps else _BYTES_PER_HOOK
     return size

@@ -1,4 +1,9 @@
-"""The data types of `preconditions.workloads`: what worked on a Node, and what does not work after its replacement."""
+"""The data types of `preconditions.workloads`: what worked on a Node, and what does not work after its replacement.
+
+Before a machine goes, the run reads a `Baseline` of its Node. Once the successor is available, the run asks for a
+`Comparison` with that baseline, and gets a `Regression` for everything that no longer works. The reads happen in the
+background: the gate hands `WorkloadQueries` to a `WorkloadSource`, and finds the readings in a later snapshot.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -93,7 +98,7 @@ class ComparisonReading:
         return self.passes and self.read_at - self.since >= STABLE_FOR
 
     def following(self, before: "ComparisonReading | None") -> "ComparisonReading":
-        """Return this reading with the `since` of the one before, if it continues that."""
+        """Return this reading with the `since` of the previous reading, if both passed or both failed."""
         if before is None or before.passes != self.passes:
             return self
         if self.passes and self.read_at - before.read_at > FRESH:

@@ -1,4 +1,9 @@
-"""The remedies for an infrastructure object whose provider does not release it, as when its host has died."""
+"""The remedies for an infrastructure object whose provider does not release it, as when its host has died.
+
+A Machine's deletion ends only when the infrastructure provider has removed its finalizer from the infrastructure
+object, such as a MetalMachine. The operator can either fix what blocks the provider (`looking_into`), or abandon the
+host and remove the finalizer by hand (`giving_up`).
+"""
 
 import shlex
 from collections.abc import Iterator
@@ -81,7 +86,9 @@ def _provider(poll: Poll, machine: Machine, teardown: Teardown) -> _Provider:
 
 
 def _sidero(teardown: Teardown, server: str) -> _Provider:
-    """Sidero Metal releases a MetalMachine once its ServerBinding is gone, and wipes the Server afterwards.
+    """Return the advice for a host of Sidero Metal.
+
+    Sidero Metal releases a MetalMachine once its ServerBinding is gone, and wipes the Server afterwards.
 
     It powers an allocated Server on again, unless that is no longer accepted. No ServerClass lists such a Server.
     """
@@ -95,7 +102,9 @@ def _sidero(teardown: Teardown, server: str) -> _Provider:
 
 
 def _metal3(namespace: str, name: str) -> _Provider:
-    """Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
+    """Return the advice for a host of Metal3.
+
+    Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
 
     A paused host is neither reconciled nor chosen for a machine. Before 1.14, the Metal3Machine owns its host, which
     owns its BMC's Secret. A Metal3Machine that is being deleted does not write that reference again.

@@ -1,4 +1,9 @@
-"""What an operator must do by hand about an unavailable machine: mark it, delete it, or override the gate for it."""
+"""What an operator must do by hand about an unavailable machine: mark it, delete it, or override the gate for it.
+
+A permit only allows a removal, and the controller still chooses the machine. If it would choose a healthy one, the
+operator must "mark" the failed machine with the `delete-machine` annotation. If a control-plane provider removes
+nothing while etcd is unhealthy, the operator must delete the Machine.
+"""
 
 from collections.abc import Iterator
 
@@ -29,7 +34,7 @@ def repairs(poll: Poll) -> Iterator[Finding]:
         yield finding
     for machine in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)):
         if machine.leaving:
-            yield _to_delete(poll, machine, "is leaving etcd and is not deleted yet", f"if {machine.name} stays")
+            yield _advise_deleting(poll, machine, "is leaving etcd and is not deleted yet", f"if {machine.name} stays")
 
 
 def manual_repairs(poll: Poll) -> Iterator[Finding]:
@@ -38,7 +43,7 @@ def manual_repairs(poll: Poll) -> Iterator[Finding]:
         yield from _repairs_in(poll, turn)
     for machine in passed_over(poll):
         when = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
-        yield _to_delete(poll, machine, "may go, but the provider has not removed it", when)
+        yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", when)
 
 
 def _repairs_in(poll: Poll, turn: Turn) -> Iterator[Finding]:
@@ -57,9 +62,9 @@ def _repairs_in(poll: Poll, turn: Turn) -> Iterator[Finding]:
         if _stops_the_provider(pool, machine):
             cause = "is down and etcd is not healthy" if machine.node else "has not joined"
             when = f"if {machine.name} does not recover"
-            yield _to_delete(poll, machine, f"{cause}, so the provider removes no machine", when)
+            yield _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", when)
         elif machine.uid not in going and not _goes_before_healthy_peers(poll, pool, machine):
-            yield _to_mark(poll, pool, machine)
+            yield _advise_marking(poll, pool, machine)
 
 
 def _needs_help(poll: Poll, pool: Pool, machine: Machine) -> bool:
@@ -98,7 +103,7 @@ def with_same_owner(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
     return [peer for peer in living(poll.snapshot.machines_in(pool)) if peer.machine_set == machine.machine_set]
 
 
-def _to_mark(poll: Poll, pool: Pool, machine: Machine) -> Finding:
+def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     steps = []
     for peer in with_same_owner(poll, pool, machine):
         if peer.goes_first and is_available(peer):
@@ -110,7 +115,7 @@ def _to_mark(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     return Finding("delete-machine", text, f"Machine {machine.name}", remedies=(mark,))
 
 
-def _to_delete(poll: Poll, machine: Machine, cause: str, when: str) -> Finding:
+def _advise_deleting(poll: Poll, machine: Machine, cause: str, when: str) -> Finding:
     return Finding("manual-delete", cause, f"Machine {machine.name}", remedies=(manual_delete(poll, machine, when),))
 
 
@@ -125,7 +130,10 @@ def _last_copy_note(poll: Poll) -> str:
 
 
 def manual_delete(poll: Poll, machine: Machine, when: str) -> Remedy:
-    """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks."""
+    """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks.
+
+    `when` is the condition with which the instruction begins, such as "if cp-1 does not recover".
+    """
     peers = [peer for peer in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
     # talosctl cannot reach the other peers, but `etcd members` lists them too.
     joined = [peer for peer in peers if peer.addresses or peer.node]

@@ -1,4 +1,8 @@
-"""Report the names in a run's parameters that match nothing. They refuse no run, so that a command can be repeated."""
+"""Report the machines, pools and waivers that a run's parameters name, but that match nothing.
+
+Such a name may be a typo. It may also belong to a machine that an earlier run has already replaced. These findings are
+therefore only informational, so that an operator can repeat the same command.
+"""
 
 from collections.abc import Iterator
 

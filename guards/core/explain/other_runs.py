@@ -1,4 +1,8 @@
-"""Find the runs that could work on a cluster that is over its budget, by asking the gate's own holds about each."""
+"""Find the runs that could work on a cluster that is over its budget, by asking the gate's own holds about each.
+
+A remedy should suggest only a run that would get somewhere. `next_run` builds the poll that a run with other parameters
+would see, and `gets_a_permit` evaluates the real holds on it, so the advice cannot drift from the gate.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -24,7 +24,8 @@ def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     refers_to_explain = len(attached) < len(wait.remedies)
     retries = retry_runs(poll, _holding_records(poll, wait), active=True)
     remedies = [*_fixing_the_cause(poll, wait), *retries, *attached]
-    # A wait that refers to `explain` promises more remedies than it has. A retry is preferred to a skip for that.
+    # A wait that tells the operator to see `explain` must get a further remedy here: a retry if one is possible, and
+    # otherwise a way to skip the wait.
     if not attached or (refers_to_explain and not retries):
         remedies += _skipping(poll, wait)
     return by_loss(remedies)

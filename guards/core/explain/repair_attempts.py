@@ -1,4 +1,11 @@
-"""A possible repair run, and the cluster as that run would find it after the operator's steps."""
+"""A possible repair run, and the cluster as that run would find it after the operator's steps.
+
+A repair run alone often cannot remove a failed machine, because Cluster API does not ask to remove it. The operator
+must first annotate the machine, change `replicas` or the template, or close a replacement. An `Attempt` is one
+combination of these steps, and `prepared` applies it to a copy of the poll.
+
+`repair_runs` searches for the attempts that would get a permit, and `repair_offers` words them as remedies.
+"""
 
 from dataclasses import dataclass, replace
 

@@ -1,4 +1,10 @@
-"""Describe a repair run as a remedy: what must be true, the steps before the run, and what it can lose."""
+"""Describe a repair run as a remedy: what must be true, the steps before the run, and what it can lose.
+
+For example: "if the data of w-1 exists elsewhere, make w-1 go first", and then "start a repair run to replace w-1".
+
+The "targets" are the machines that the run is to remove. `named` lists the targets that may hold a last copy, and that
+the command must therefore name with `--machine`.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -24,7 +30,7 @@ def offer(poll: Poll, attempt: Attempt) -> Remedy:
     named = run.parameters.repair_machines
     goal = _goal(poll, attempt, named, shrinks=surplus_of(poll, scaled_pool) > 0)
     submit = Step(f"start a repair run to {goal}", commands.submit_named(run))
-    first_instruction, *later_instructions = [*_preparations(poll, attempt, named), [submit]]
+    first_instruction, *later_instructions = [*_instructions_before_the_run(poll, attempt, named), [submit]]
 
     condition = _condition(poll, attempt, named)
     steps = [replace(step, text=condition + step.text) for step in first_instruction]
@@ -34,10 +40,10 @@ def offer(poll: Poll, attempt: Attempt) -> Remedy:
     return new_run(last.command, *before, text=last.text, loss=_risk(poll, attempt, named))
 
 
-def _preparations(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Iterator[list[Step]]:
+def _instructions_before_the_run(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Iterator[list[Step]]:
     """Yield the instructions that precede the run. The steps of one instruction share their text."""
     pool = attempt.pool
-    if attempt.marks and (marks := list(_marks(poll, attempt))):
+    if attempt.marks and (marks := list(_marking_commands(poll, attempt))):
         yield [Step(f"make {names(attempt.targets)} go first", command) for command in marks]
     if attempt.outdates:
         commit = f"change the template of {pool} in git, or set its rollout.after"
@@ -49,7 +55,7 @@ def _preparations(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Iterato
         yield [Step(commands.how_to_close(record), commands.close(poll, record))]
 
 
-def _marks(poll: Poll, attempt: Attempt) -> Iterator[str]:
+def _marking_commands(poll: Poll, attempt: Attempt) -> Iterator[str]:
     """Yield the commands after which exactly the targets have the `delete-machine` annotation."""
     for machine in living(poll.snapshot.machines_in(attempt.pool)):
         is_target = machine in attempt.targets

@@ -1,4 +1,14 @@
-"""Search for the repair runs that would get a permit, by asking the gate's own holds about each attempt."""
+"""Search for the repair runs that would get a permit, by asking the gate's own holds about each attempt.
+
+An `Attempt` is a repair run together with the steps that the operator takes before it. In each pool, the search starts
+with the least effort and stops at the first level that works:
+
+1. `_with_commits` tries no commit, then a new template, then undoing a pending scale-down.
+2. For each of those, `_with_targets` chooses the failed machines to remove, with or without a scale-down.
+3. `_attempts_with_a_permit` simulates each attempt, first without and then with `delete-machine` annotations.
+
+`named` lists the machines that the operator has already named with `--machine`. They are preferred as targets.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -59,7 +69,7 @@ def _search_pool(poll: Poll, base: Attempt, named: Sequence[str]) -> list[Attemp
     down = _repairable(poll, base.pool)
     for variant in _with_commits(poll, base, down):
         for candidates in _with_targets(poll, variant, down, named):
-            if working := _working(poll, candidates):
+            if working := _attempts_with_a_permit(poll, candidates):
                 return _without_needless_scaling(poll, working)
     return []
 
@@ -148,7 +158,7 @@ def _may_shrink(poll: Poll, pool: Pool) -> bool:
     return all(machine_set.outdated or machine_set.replicas < pool.replicas for machine_set in pool.sets)
 
 
-def _working(poll: Poll, candidates: list[Attempt]) -> list[Attempt]:
+def _attempts_with_a_permit(poll: Poll, candidates: list[Attempt]) -> list[Attempt]:
     """Return the candidates that would get a permit, with marks on their targets only where they need them."""
     working = []
     for candidate in candidates:

@@ -69,6 +69,8 @@ def repeated(parameters: Parameters, scope: Scope | None = None, *, acknowledge:
     """Return the flags that repeat a run: its scope, and `--repair` or `--acknowledge`, which `last-run` needs.
 
     It names no machine. A remedy that does can lose data, and must say so.
+
+    Set `acknowledge` to add `--acknowledge` even if this run was started without it.
     """
     scope = scope or (None if parameters.scope is Scope.ALL else parameters.scope)
     flags = [f"--scope {scope}"] if scope else []

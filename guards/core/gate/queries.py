@@ -20,6 +20,7 @@ SOON = timedelta(minutes=5)
 
 
 def workload_queries(poll: Poll) -> WorkloadQueries:
+    """Return the Nodes whose baselines will be needed soon, and the comparisons that the replacements need."""
     comparisons = []
     # A complete replacement is included, because it needs its answer until the RolloutPermit has dropped its record.
     for record in tracked(poll).replacements:
@@ -39,6 +40,7 @@ def _nodes_without_a_baseline(poll: Poll) -> Iterator[str]:
 
 
 def _may_go_soon(poll: Poll, turn: Turn, removal: Removal) -> bool:
+    """Return whether the removal is allowed, or has only waits that are expected to end shortly."""
     waits = [wait for wait in turn.waits if wait.before == removal.key]
     if not waits:
         return removal in turn.allowed

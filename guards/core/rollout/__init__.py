@@ -1,4 +1,4 @@
-"""Decide whether a run may start, continues, is complete or fails: the preflight checks and the G rules."""
+"""Decide whether a run may start, continues, is complete or fails: the preflight checks and the budget rules."""
 
 from collections.abc import Callable, Iterator
 

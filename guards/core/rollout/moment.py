@@ -1,4 +1,8 @@
-"""A run's rules applied to one moment, for the public API. Where a run would wait for more polls, these fail."""
+"""Apply a run's rules to a single poll, for the guards of the public Python API.
+
+A run tolerates some states for a while, such as a stale status, because later polls will show whether they last. These
+functions have no earlier or later poll, so they report a failure wherever a run would wait.
+"""
 
 from dataclasses import replace
 
@@ -49,9 +53,10 @@ def budget_now(poll: Poll) -> Result:
 
 
 def _missing_now(poll: Poll) -> list[Finding]:
-    """Apply rule G5 without its 30 s of patience, and without its excuse for a scale-up.
+    """Return a finding for each budget in which too many replicas are missing or unavailable.
 
-    One moment cannot tell a machine that was added from a successor that has failed.
+    A run tolerates that for 30 s, and excuses the replicas of a scale-up. This function does neither, because a single
+    poll cannot tell a machine that was added from a successor that has failed.
     """
     findings = []
     for counts in _relevant_budgets(poll):
@@ -123,6 +128,7 @@ def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
 
 
 def settled(poll: Poll) -> str:
+    """Return the status message for a cluster in which `unsettled` finds nothing."""
     cluster = poll.snapshot.cluster
     summary = "; ".join(counts.line() for counts in budgets(poll))
     return f"Cluster {cluster.namespace}/{cluster.name} has settled: {summary}"

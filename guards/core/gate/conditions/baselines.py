@@ -1,4 +1,8 @@
-"""Keep the baseline of a machine that is about to go, from before its hooks until its replacement is complete."""
+"""Keep the baseline of a machine that is about to go, from before its hooks until its replacement is complete.
+
+A baseline must be read before the `beforeMachine` hooks, which may drain the Node. It is kept in the machine's
+preparation until the permit is granted, and in the replacement's record from then on.
+"""
 
 from dataclasses import replace
 
@@ -32,7 +36,10 @@ def known_baseline(poll: Poll, machine_name: str) -> Baseline | None:
 
 
 def with_baseline(poll: Poll, record: Replacement) -> Replacement:
-    """Return the record with the baseline of its first machine. A successor never provides one, as it may be broken."""
+    """Return the record with the baseline of the machine that it originally replaced.
+
+    If a successor is replaced too, its Node is not used for a new baseline, because its workloads may be broken.
+    """
     if record.baseline or not poll.parameters.compares_workloads:
         return record
     if record.departed_at is not None:

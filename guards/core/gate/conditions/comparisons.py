@@ -1,4 +1,9 @@
-"""Decide whether a replacement still waits for the workloads of its old Node."""
+"""Decide whether a replacement still waits for the workloads of its old Node.
+
+A successor can be Ready and still be unable to run what the old Node ran, for example because it lacks a label. With
+`preconditions.workloads`, a record therefore keeps the old Node's baseline. Once the successor is available, the step
+compares the cluster with the baseline in the background. This module turns the latest result into a wait.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -23,7 +28,10 @@ def owes_workloads(poll: Poll, record: Replacement) -> bool:
 
 
 def comparison_of(poll: Poll, record: Replacement) -> Comparison | None:
-    """Return what to compare now. That follows the `afterMachine` hooks, which a workload may need."""
+    """Return the comparison that the record needs now, or None.
+
+    There is none until the `afterMachine` hooks have succeeded, because a workload may depend on their work.
+    """
     successor = successor_of(poll, record)
     if not owes_workloads(poll, record) or record.pending or successor is None:
         return None
@@ -33,6 +41,7 @@ def comparison_of(poll: Poll, record: Replacement) -> Comparison | None:
 
 
 def regressions_of(poll: Poll, record: Replacement) -> tuple[Regression, ...]:
+    """Return what worked before the replacement, and did not work at the latest comparison."""
     reading = _reading_of(poll, record)
     return reading.regressions if reading else ()
 
@@ -55,10 +64,12 @@ def comparison_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
 
 def connecting(poll: Poll) -> Remedy:
+    """Return the remedy for a workload cluster that the run cannot read."""
     return safe("if access is missing, connect the cluster", commands.cli(poll, "connect"))
 
 
 def accepting_the_loss(poll: Poll, record: Replacement) -> Remedy:
+    """Return the remedy that lets the replacement complete although its workloads do not work."""
     text = f"stop waiting for the workloads of {record.name}, which keeps any hooks, soak time and checks"
     return Remedy(text, f"{commands.close(poll, record)} --workloads", Risk.SAFEGUARDS)
 
@@ -69,6 +80,7 @@ def _reading_of(poll: Poll, record: Replacement) -> ComparisonReading | None:
 
 
 def _failure(poll: Poll, record: Replacement, reading: ComparisonReading, about: str) -> Wait:
+    """Return the wait for a comparison that has found regressions, or could not read the cluster."""
     # Every new Node fails at first, while it pulls its images.
     is_stuck = poll.now - reading.since >= poll.parameters.stuck_after
     wait = Wait("workload", "", key=record.name, urgent=is_stuck, about=about)
@@ -87,6 +99,6 @@ def _failure(poll: Poll, record: Replacement, reading: ComparisonReading, about:
 
 
 def _waiving(poll: Poll, regression: Regression) -> Remedy:
-    """The waiting run would keep its settings, so a waiver takes a new one."""
+    """Return the remedy that waives a regression. It starts a new run, because a run never rereads its settings."""
     steps = Step(how_to_waive("workload", regression.name)), Step("stop the run", commands.cli(poll, "stop"))
     return new_run(commands.submit(poll), *steps, loss=Risk.SAFEGUARDS)

@@ -22,7 +22,11 @@ def pools_at_once(poll: Poll, pool: Pool) -> int:
 
 
 def total_time(poll: Poll, times: Mapping[Pool, timedelta]) -> timedelta:
-    """Return how long a run takes for these pools, given how long each would take on its own."""
+    """Return how long a run takes for these pools, given how long each would take on its own.
+
+    Pools that must roll alone add up. The others roll in parallel, in as many lanes as the budget allows, and each
+    takes the lane that is free first.
+    """
     alone = timedelta(0)
     lanes = [timedelta(0)] * min(len(times), budget_of(poll, Scope.WORKERS))
     for pool in pools_in_order(poll):

@@ -1,6 +1,10 @@
-"""On a connected cluster, wait until every Node that Cluster API reports as Ready has a fresh heartbeat.
+"""Wait until every Node that Cluster API reports as Ready has a fresh heartbeat.
 
-This only delays. Whether a machine is down or broken is still for Cluster API to report, and the budget then counts it.
+A Machine stays Ready for a while after its host has died, and indefinitely if Cluster API's controller has stalled. If
+the cluster is connected (`capi-rollout connect`), a run therefore also reads the Node Leases. A heartbeat is a
+kubelet's renewal of its Lease.
+
+A missing heartbeat only causes a wait. A machine counts as down or broken only once Cluster API reports it.
 """
 
 from collections.abc import Iterator
@@ -56,7 +60,7 @@ def missing_heartbeats(poll: Poll) -> Iterator[Wait]:
 
 
 def is_silent(poll: Poll) -> bool:
-    """Return whether success waits for more than the next renewal."""
+    """Return whether a stale, missing or unreadable Node Lease keeps the step from succeeding."""
     return any(map(lacks_heartbeat, heartbeats_to_succeed(poll)))
 
 
@@ -66,6 +70,7 @@ def lacks_heartbeat(wait: Wait) -> bool:
 
 
 def _waits(poll: Poll, going: Machine | None) -> Iterator[Wait]:
+    """Yield at most one wait for the heartbeats of the Ready Nodes. The machine `going` needs no heartbeat."""
     leases = poll.snapshot.heartbeats
     if leases is None:
         if poll.run_state.connected:
@@ -112,5 +117,8 @@ def _is_relied_on(machine: Machine, poll: Poll) -> bool:
 
 
 def _ignore_heartbeats(poll: Poll) -> Remedy:
-    """A later run may then remove a machine while another one is dead."""
+    """Return the remedy that turns this rule off.
+
+    A later run may then remove a machine while another one is dead.
+    """
     return Remedy("let later runs ignore heartbeats", commands.unmark_connected(poll), Risk.DATA)

@@ -1,6 +1,8 @@
-"""Leave a host alone while an operator has marked its Machine (`Machine.maintenance_marks`).
+"""Leave a host alone while an operator works on it.
 
-The mark withholds permits and excuses nothing: a marked machine that is down counts against the budget like any other.
+The operator marks its Machine with Cluster API's `skip-remediation` or `paused` annotation. The run then withholds
+every permit that could remove the machine, or that relies on it staying up. A marked machine that is down still counts
+against the budget.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -37,7 +39,8 @@ def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
     """Return the marked machines that forbid this removal."""
     if not removal.machines:
         return []
-    # A marked member may be switched off at any moment, and etcd cannot spare a second one. A degraded one may vote.
+    # A marked control-plane machine may be switched off at any moment, so etcd cannot spare another member that votes.
+    # A degraded machine may still vote, unlike a broken one.
     costs_a_vote = pool.scope is Scope.CONTROL_PLANE and removal.loss > Loss.BROKEN
     machines = []
     for machine in marked(poll.snapshot.machines):
@@ -50,7 +53,10 @@ def in_the_way(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:
 
 
 def _may_take(removal: Removal, machine: Machine) -> bool:
-    """A worker's permit names only the MachineSet, which may prefer a marked machine as soon as its host is off."""
+    """Return whether the removal's permit could be used to remove this machine.
+
+    A worker's permit names only the MachineSet, which may prefer a marked machine as soon as its host is off.
+    """
     if machine in removal.machines:
         return True
     if removal.permit.kind != MACHINE_SET or machine.machine_set != removal.permit.uid:
@@ -60,7 +66,10 @@ def _may_take(removal: Removal, machine: Machine) -> bool:
 
 
 def _may_be_off_unseen(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """A paused Machine stays Ready when its host is off, so no removal may rely on it, in whichever scope it is."""
+    """Return whether a removal in `pool` relies on this machine although its status is frozen.
+
+    A paused Machine stays Ready when its host is off, so no removal may rely on it, in whichever scope it is.
+    """
     if not machine.paused:
         return False
     if machine.scope is Scope.CONTROL_PLANE:
@@ -85,6 +94,7 @@ def maintenance_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Find
 
 
 def _with_way_around(poll: Poll, finding: Finding, removal: Removal, rivals: Sequence[Machine]) -> Finding:
+    """Add the remedy that makes the controller pick the expected machines instead of the marked `rivals`."""
     steps = [commands.mark(poll, machine.name) for machine in removal.machines if not machine.goes_first]
     steps += [commands.unmark(poll, rival.name) for rival in rivals if rival.goes_first]
     text = f"{finding.text}, and the controller could remove {names(rivals)} instead"

@@ -1,7 +1,10 @@
 """The holds of a repair run, which take the place of the budget and of the rollout order.
 
-It removes only machines that were unavailable when it began, one at a time: a control-plane member, then the empty
-workers, then the workers that may hold data.
+An operator starts a repair run (`submit --repair`) when too many machines are down for an ordinary run. It removes only
+machines that were unavailable when it began, one at a time: a control-plane member, then the empty workers, then the
+workers that may hold data. A worker is "empty" if its Node has never been Ready.
+
+A machine that may hold a last copy "needs a name": it goes only if the operator passes `--machine NAME`.
 """
 
 from collections.abc import Iterator
@@ -85,6 +88,7 @@ def last_copy(machine: Machine) -> str:
 
 
 def _one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
+    """Yield a hold while another machine is leaving, starting or missing, or the Node Leases have yet to be read."""
     moving = in_flight(poll)
     if pool.scope is Scope.CONTROL_PLANE:  # a worker's deletion may never end, and etcd must not wait for that
         moving = [machine for machine in moving if machine.scope is pool.scope or machine.uid not in damage(poll)]
@@ -160,7 +164,11 @@ def _may_come_back(poll: Poll, machine: Machine) -> bool:
 
 
 def _outrank_the_available(poll: Poll, pool: Pool, chosen: list[Machine]) -> bool:
-    """Return False if a worker's MachineSet could pick an available machine. One that is only silent ties with them."""
+    """Return whether the controller is certain to pick one of `chosen` before any available machine.
+
+    A MachineSet prefers machines that report a failure. It gives no such priority to a machine whose kubelet has merely
+    stopped reporting.
+    """
     if pool.scope is Scope.CONTROL_PLANE:
         return True
     machines = living(poll.snapshot.machines_in(pool))

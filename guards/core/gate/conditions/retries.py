@@ -1,4 +1,8 @@
-"""The holds of a named retry. It goes although a check fails, so nothing else may be wrong with the cluster."""
+"""The holds of a retry, in which an operator names a failed successor to be replaced again (`submit --machine NAME`).
+
+The successor may be the reason why a health check fails, so a retry does not wait for that check. In return, every
+other machine must be available, and no other removal may be under way.
+"""
 
 from collections.abc import Iterator, Sequence
 

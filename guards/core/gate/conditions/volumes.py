@@ -1,4 +1,8 @@
-"""The preconditions about data. Unlike the others, they hold only a removal that could destroy some."""
+"""Delay a removal that would destroy the data of a volume.
+
+Replacing a machine wipes its host. Probes report the volumes that would not survive, as one `Outcome` each. Other
+preconditions stop the whole rollout, but these delay only a removal that could take the machine with the volume.
+"""
 
 from collections.abc import Collection, Iterator
 
@@ -72,7 +76,8 @@ def _not_updated_in_place(poll: Poll, pool: Pool, machines: list[Machine]) -> li
 def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a reason to wait for each volume that this removal could destroy.
 
-    It pages at once, except during another replacement, whose rebuild may end it.
+    A failed precondition pages the operator at once. The exception is a storage precondition while another replacement
+    is open, because the storage may still be rebuilding its copies.
     """
     at_risk = _not_updated_in_place(poll, pool, could_go(poll, pool, removal))
     outcomes = against_a_wipe(poll, pool, at_risk)

@@ -1,4 +1,10 @@
-"""Hold a healthy machine until the workloads of earlier ones work again, and until its own baseline has been read."""
+"""Hold a healthy machine until the workloads of earlier ones work again, and until its own baseline has been read.
+
+These waits apply with `preconditions.workloads`. They keep a change that breaks a workload on the first new Node from
+spreading to the other Nodes. A removal that may fix the workload, as after a revert, does not wait.
+
+`baselines` stores what worked before a replacement, and `comparisons` decides whether it works again.
+"""
 
 from collections.abc import Iterator
 
@@ -74,6 +80,7 @@ def _is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
 
 def needs_a_baseline(poll: Poll, removal: Removal, machine: Machine) -> bool:
+    """Return whether the machine's workloads must be read before it goes. A successor's record has them already."""
     if not poll.parameters.compares_workloads or not machine.node:
         return False
     if removal.loss is not Loss.HEALTHY or loss_of(poll, machine) is not Loss.HEALTHY:

@@ -1,4 +1,4 @@
-"""The holds that say that this run may not decide, or cannot: it has no gate, is stopped, or does not see."""
+"""The holds that apply if the run has no authority over a pool, is stopped, or does not know the cluster's health."""
 
 from collections.abc import Iterator
 
@@ -15,6 +15,7 @@ from guards.shared.remedies import new_run, rerun, safe
 
 
 def not_ours_to_permit(request: Request) -> Iterator[Finding]:
+    """Withhold the permit if the gate does not control this removal, or if it is left to another run."""
     poll = request.poll
     pool = request.pool
     gate = gate_of(poll.snapshot)
@@ -36,6 +37,7 @@ def not_ours_to_permit(request: Request) -> Iterator[Finding]:
 
 
 def stopped_by_operator(request: Request) -> Iterator[Finding]:
+    """Withhold the permit while the Cluster has the hold annotation, or an object of the rollout is paused."""
     poll = request.poll
     cluster = request.poll.snapshot.cluster
     if cluster.hold is not None:
@@ -47,7 +49,10 @@ def stopped_by_operator(request: Request) -> Iterator[Finding]:
 
 
 def health_unknown(request: Request) -> Iterator[Finding]:
-    """Unknown is never healthy. That goes for every machine of the cluster, not only for those of this pool."""
+    """Withhold the permit while the state of a machine or of the pool is unknown.
+
+    Unknown is never healthy. That goes for every machine of the cluster, not only for those of this pool.
+    """
     snapshot = request.poll.snapshot
     pool = request.pool
     if snapshot.cluster.remote_connection is not Ready.TRUE:

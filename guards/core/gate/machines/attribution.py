@@ -1,4 +1,9 @@
-"""Tell afterwards which permit a removal has used, and which removals have had none. This grants nothing."""
+"""Work out which permit a removal has used, and which removals have had none. This module grants nothing.
+
+A control-plane permit names its Machine. A worker's permit names only a MachineSet and the lowest replica count that it
+allows (`floor`). It explains a worker's removal if the MachineSet has since been lowered within that limit, and still
+has more Machines than replicas.
+"""
 
 from guards.core.gate.machines.accounting import (
     counted,

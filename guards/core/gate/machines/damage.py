@@ -1,4 +1,12 @@
-"""The machines that may hold a last copy, and those that a repair run found down when it began."""
+"""Track the machines that may hold a last copy, and those that a repair run found down when it began.
+
+Replicated storage survives the loss of one machine. But if a machine is down while a second one is down or wiped, some
+data may exist only on its disks. `RunState.last_copies` lists such a machine until it recovers, and a run removes it
+only if an operator names it with `--machine`.
+
+The "damage" of a repair run is the set of machines that were unavailable at its first poll. The run may replace these
+machines. If another machine with data fails later, the run waits for it.
+"""
 
 from dataclasses import replace
 

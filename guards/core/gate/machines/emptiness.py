@@ -41,8 +41,8 @@ def _never_served(poll: Poll) -> frozenset[str]:
 def _was_observed(poll: Poll, machine: Machine) -> bool:
     """Return whether the Machine is as new as it looks, and Cluster API has been able to see its Node ever since.
 
-    A restore or `clusterctl move` recreates every Machine without its conditions, so an old host then looks new. It
-    cannot have happened after a machine became Ready that still is.
+    A restore or `clusterctl move` recreates every Machine without its conditions, so an old host then looks new. That
+    is ruled out if another machine has been Ready since before this Machine was created.
     """
     cluster = poll.snapshot.cluster
     if machine.paused or machine.was_paused or cluster.paused:

@@ -1,4 +1,8 @@
-"""When a machine that may hold a last copy has been back for long enough to go without its name."""
+"""Decide when a machine that was down no longer counts as holding a last copy.
+
+Such a machine is removed only if an operator names it (see `damage`). Becoming Ready does not end this protection at
+once, because a failing host can come back briefly. The machine must stay available for RECOVERED_AFTER.
+"""
 
 from datetime import timedelta
 
@@ -33,14 +37,20 @@ def has_recovered(poll: Poll, machine: Machine) -> bool:
 
 
 def left_to_recover(poll: Poll, machine: Machine) -> timedelta:
-    """Return how much longer the machine must stay available. One that this run saw created only had to boot."""
+    """Return how much longer the machine must stay available.
+
+    The result is zero for a machine created during this run, which was unavailable only because it was booting.
+    """
     if poll.snapshot.server_time - machine.created_at < poll.now - poll.run_state.started_at:
         return timedelta(0)
     return max(RECOVERED_AFTER - _seen_unchanged_for(poll, machine), timedelta(0))
 
 
 def _seen_unchanged_for(poll: Poll, machine: Machine) -> timedelta:
-    """Count no time in which Cluster API was paused or disconnected: Ready then keeps its last value."""
+    """Return for how long Cluster API has observed the machine without a change of its conditions.
+
+    Count no time in which Cluster API was paused or disconnected: Ready then keeps its last value.
+    """
     cluster = poll.snapshot.cluster
     if cluster.paused or machine.paused or machine.shows_pause or cluster.remote_connection is Ready.FALSE:
         return timedelta(0)

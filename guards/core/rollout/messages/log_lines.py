@@ -26,7 +26,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 def weighted_progress(poll: Poll) -> tuple[int, int]:
     """Return the (done, total) numbers that this step reports for Argo's progress bar.
 
-    Argo adds 1/1 for each finished pod of the run. A machine therefore weighs far more, less the pods that it needed.
+    Argo adds 1/1 for each finished pod of the run, which would drown out a plain count of machines. Each machine
+    therefore counts as MACHINE_WEIGHT units. For a finished machine, the units that its pods have added are subtracted.
     """
     done, total = progress(poll)
     configured = poll.parameters.hooks

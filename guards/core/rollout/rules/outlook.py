@@ -1,4 +1,8 @@
-"""Tell from the gate's plan whether a run still has work, and whether only another run can do it."""
+"""Tell from the gate's plan whether a run still has work, and whether only another run can do it.
+
+A run is at a "dead end" if no amount of waiting can get it the next permit. For example, the control plane must roll
+first but the run covers only the workers. The run then fails with a remedy, instead of waiting for its timeout.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

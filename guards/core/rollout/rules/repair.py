@@ -1,4 +1,9 @@
-"""When a repair run fails. It tolerates the machines that it found down, and does not wait for an operator."""
+"""Decide when a repair run fails, and what it tells the operator to do next.
+
+A repair run starts on a cluster that may be over its budget, so the budget rules do not apply. It tolerates the
+machines that were down when it began, and fails if another one goes down (`outages`). Where an ordinary run would wait
+for a person, a repair run ends and prints the remedies (`needs_an_operator`).
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -90,6 +95,7 @@ def needs_an_operator(poll: Poll) -> Finding | None:
 
 
 def _is_busy(poll: Poll) -> bool:
+    """Return whether a machine is being created, started or removed, or hooks are running or due."""
     for pool in poll.snapshot.pools:
         if len(poll.snapshot.machines_in(pool)) + blocked_replicas(poll, pool) < pool.replicas:
             return True
@@ -99,6 +105,7 @@ def _is_busy(poll: Poll) -> bool:
 
 
 def _will_move(poll: Poll, turn: Turn) -> bool:
+    """Return whether the pool's removals are delayed only by something that ends without an operator."""
     if turn.waits:
         return not any(_is_hopeless(poll, wait) for wait in turn.waits)
     return turn.hold is not None and turn.hold.rule == "repair-after"

@@ -35,6 +35,10 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
 
 
 def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
+    """Return whether there is evidence that a scale-up explains the pool's missing machines.
+
+    The best evidence is the replica count that the last run stored. Without it, the pool's current shape must do.
+    """
     if _cannot_have_grown(poll, pool, lease_state):
         return False
     shortfall = _shortfall(poll, pool)
@@ -53,6 +57,7 @@ def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
 
 
 def _cannot_have_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
+    """Return whether the pool's state rules out a scale-up as the reason for its missing machines."""
     machines = _machines(poll, pool)
     last = _pin_of_last_run(pool, lease_state)
     living = [machine for machine in machines if machine.deleting_since is None]
@@ -83,6 +88,7 @@ def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> Pin | None:
 
 
 def _shortfall(poll: Poll, pool: Pool) -> int:
+    """Count the pool's replicas that have no available machine."""
     return max(0, pool.replicas - sum(map(is_available, _machines(poll, pool))))
 
 

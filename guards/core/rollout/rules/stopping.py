@@ -1,4 +1,7 @@
-"""End a run that an operator has asked to stop after the current machine. Its queue of removals is empty."""
+"""End a run that an operator has asked to stop after the current machine.
+
+Such a run grants no further permit. It keeps running until the open replacements are complete, including their hooks.
+"""
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.records import awaits_control_plane, open_replacements
@@ -19,7 +22,10 @@ def replacements_to_finish(poll: Poll) -> list[Replacement]:
 
 
 def stop_reached(poll: Poll) -> Finding | None:
-    """Return the stop once the current machine is finished. None if that was the last, so that the run succeeds."""
+    """Return the finding that ends the run once the current machine is finished.
+
+    Return None until then. The result is also None if no machine is left to replace, so that the run succeeds.
+    """
     if replacements_to_finish(poll) or counted(poll) or has_running_hooks(poll):
         return None
     unfinished = [pool.name for pool in poll.pools if removals(poll, pool)]

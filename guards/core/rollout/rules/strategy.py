@@ -20,6 +20,9 @@ def resolve(value: int | str | None, replicas: int, default: int, *, up: bool) -
     """Convert maxSurge or maxUnavailable to a machine count as Cluster API does.
 
     Return None if the value is neither a number nor a percentage.
+
+    `default` applies if the value is absent. A percentage of `replicas` is rounded up if `up` is set, and down
+    otherwise.
     """
     if value is None:
         return default
@@ -117,6 +120,7 @@ def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
 
 
 def in_parallel(deployments: list[str], are: str, allowed: int) -> Finding:
+    """Return the finding for MachineDeployments that would roll at once. `are` is a phrase such as "are outdated"."""
     return Finding(
         "parallel-deployments",
         f"{len(deployments)} MachineDeployments {are} ({', '.join(deployments)}) and would roll in parallel, "

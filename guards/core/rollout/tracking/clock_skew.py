@@ -89,7 +89,12 @@ def dated_ahead(poll: Poll) -> list[Machine]:
 
 
 def is_catching_up(poll: Poll, within: timedelta) -> bool:
-    """Return whether all machines are Ready, but a step back has stopped their timers during the last `within`."""
+    """Return whether the rollout only seems stalled because the API server's clock was set back.
+
+    A machine that became Ready before the jump now has a timestamp in the future, and does not count as stable until
+    the clock has caught up. The result is True if all machines are Ready, and such a timestamp is still ahead or was
+    reached less than `within` ago.
+    """
     clock = poll.run_state.clock
     earliest = poll.snapshot.server_time - within
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):

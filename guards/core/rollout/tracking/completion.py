@@ -18,6 +18,7 @@ from guards.shared.durations import format_duration
 from guards.shared.text import printable
 
 NAMED = 4
+"""How many machines a status message names in one list. The rest are only counted."""
 NAMED_POOLS = 5
 REASONS_LIMIT = 640
 """The maximum total length of the per-machine reasons in a status message, split among the machines that it names."""

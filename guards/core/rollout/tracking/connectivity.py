@@ -1,11 +1,19 @@
 """Fall back on each machine's last known state while its status is stale or the workload cluster is unreachable.
 
-A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`). During a workload API
-outage, a machine that was last seen available does not count as down (`explained_by_outage`).
+Cluster API learns the state of the Nodes from the workload cluster's API. That API is often briefly unreachable while a
+control-plane machine is replaced. Every Machine then stops being Ready, although nothing is wrong with it. Two
+fallbacks keep a run from failing for that:
 
-Only the rules that fail a run when too many machines are down (G2 and G5) use this fallback. Whether a rollout is
-complete, a cluster is up to date, or a machine needs remediation is decided from the current poll alone (`is_ready`,
-`is_available`).
+- A machine with a stale status keeps its last Ready value for up to a minute (`counts_as_ready`).
+- During an outage of the API, a machine that was last seen available does not count as down (`explained_by_outage`).
+
+The `note_*` functions keep what the fallbacks need in the run state. `outage_since` is the start of the current outage,
+`good_at` the time of the last poll without one, and `sight` the series of polls that have reached the cluster again.
+`seen` has each machine's last known Ready value. It is lost when the pod restarts, so the next pod relies on the stored
+`unavailable` and `good_at`.
+
+Only the rules that count machines against the budget use the fallbacks. Whether a rollout is complete, a cluster is up
+to date, or a machine needs remediation is decided from the current poll alone (`is_ready`, `is_available`).
 """
 
 from collections.abc import Iterable, Iterator
@@ -17,24 +25,24 @@ from guards.core.poll import Poll, is_available, is_hidden, is_ready, is_young, 
 from guards.core.run_state import RunState, longer
 from guards.parameters import SCOPES
 
-KEPT_LIMIT = timedelta(seconds=60)
+STALE_LIMIT = timedelta(seconds=60)
 """How long a machine keeps its last known Ready value once its Ready condition is out of date.
 
 After that, the machine counts as not Ready.
 """
-SIGHT_PERIOD = timedelta(seconds=60)
+RECOVERY_PERIOD = timedelta(seconds=60)
 """How long the workload cluster must be reachable again before an outage counts as over.
 
 The delay is needed because Cluster API refreshes the status of its Machines one by one.
 """
 OUTAGE_LIMIT = timedelta(minutes=10)
-"""The longest outage of the workload API that a run waits for (G4)."""
+"""The longest outage of the workload API that a run waits for."""
 
 
 def counts_as_ready(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine counts as Ready for the unavailability budget (rules G2 and G5).
+    """Return whether the machine counts as Ready for the unavailability budget.
 
-    A machine whose status is stale keeps its last Ready value for one minute (KEPT_LIMIT). A machine that is annotated
+    A machine whose status is stale keeps its last Ready value for one minute (STALE_LIMIT). A machine that is annotated
     for an in-place update counts as not Ready, even if its Ready condition is still True.
     """
     if machine.updating:
@@ -44,14 +52,14 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
     run_state = poll.run_state
     now = poll.now
     was_ready = run_state.seen.get(machine.uid, _is_assumed_ready(machine, run_state))
-    return was_ready and now - run_state.stale_since.get(machine.uid, now) <= KEPT_LIMIT
+    return was_ready and now - run_state.stale_since.get(machine.uid, now) <= STALE_LIMIT
 
 
 def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
     """Return whether to treat a machine as Ready although this pod has never seen an up-to-date status for it.
 
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
-    pod's observation is not used while the workload cluster is unreachable, because rule G4 covers that case.
+    pod's observation is not used while the workload cluster is unreachable, which `explained_by_outage` handles.
     """
     remembered = run_state.outage_since is None and run_state.good_at is not None and _was_available(machine, run_state)
     return machine.ready is Ready.TRUE or remembered
@@ -60,17 +68,16 @@ def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
 def counts_as_available(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is available, using its last known state if its status is stale.
 
-    This is meant only for rule G5, which fails a run if too many replicas are missing or unavailable.
+    This is meant only for the rule that fails a run if too many replicas are missing or unavailable.
     """
     return counts_as_ready(machine, poll) and may_serve(machine)
 
 
 def explained_by_outage(machine: Machine, run_state: RunState) -> bool:
-    """Return whether the machine appears not Ready only because the workload cluster is unreachable (rule G4).
+    """Return whether the machine appears not Ready only because the workload cluster is unreachable.
 
-    The only effect is that the machine does not count against the unavailability budget (rules G2 and G5). The result
-    is False once the machine reports a current status, and for a machine created after the cluster was last seen
-    reachable.
+    The only effect is that the machine does not count against the unavailability budget. The result is False once the
+    machine reports a current status, and for a machine created after the cluster was last seen reachable.
     """
     if run_state.outage_since is None or not may_serve(machine):
         return False
@@ -84,7 +91,8 @@ def explained_by_outage(machine: Machine, run_state: RunState) -> bool:
 def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
     """Return whether this new control-plane machine was starting when the outage began, and has no newer status.
 
-    This applies only to the one machine that may be not Ready while the next old machine is being deleted (rule G3).
+    A provider may delete the next old machine just before the new one is reported Ready (see `handover`). If that
+    deletion interrupts the workload API, Cluster API cannot update the new machine's status until the outage ends.
     """
     if run_state.handover is None or run_state.handover.starting != machine.uid:
         return False
@@ -92,7 +100,8 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
         return is_hidden(machine) or machine.uid not in run_state.was_ready
     reported_at = machine.ready_since
     reachable_at = run_state.good_at
-    return is_hidden(machine) or (reported_at is not None and reachable_at is not None and reported_at <= reachable_at)
+    status_predates_outage = reported_at is not None and reachable_at is not None and reported_at <= reachable_at
+    return is_hidden(machine) or status_predates_outage
 
 
 def counts_as_down(machine: Machine, poll: Poll) -> bool:
@@ -124,11 +133,12 @@ def _was_starting(machine: Machine, run_state: RunState) -> bool:
     milestone = run_state.milestones.get(machine.uid)
     is_starting = not machine.outdated and milestone is not None and not milestone.was_ready
     existed_before = run_state.good_at is not None and machine.created_at <= run_state.good_at
-    return run_state.sight is not None and existed_before and is_starting
+    is_reachable_again = run_state.sight is not None
+    return is_reachable_again and existed_before and is_starting
 
 
 def is_unreachable(snapshot: Snapshot) -> bool:
-    """Return whether the status of the workload cluster's Nodes is unknown (rule G4).
+    """Return whether the status of the workload cluster's Nodes is unknown.
 
     This happens if Cluster API cannot reach that cluster, or while Cluster API itself is being upgraded.
     """
@@ -155,7 +165,7 @@ def note_stale(poll: Poll) -> RunState:
 def note_outage(poll: Poll) -> RunState:
     """Return the run state, updated with the start or end of a workload cluster outage.
 
-    An outage ends only once the cluster has been reachable without interruption for a minute (`SIGHT_PERIOD`).
+    An outage ends only once the cluster has been reachable without interruption for a minute (`RECOVERY_PERIOD`).
     """
     run_state = poll.run_state
     now = poll.now
@@ -163,9 +173,9 @@ def note_outage(poll: Poll) -> RunState:
         return replace(run_state, outage_since=run_state.outage_since or now, sight=None)
     if run_state.outage_since is None:
         return run_state
-    sight = longer(run_state.sight, now)
-    is_over = now - sight.since >= SIGHT_PERIOD
-    return replace(run_state, outage_since=None if is_over else run_state.outage_since, sight=sight)
+    reachable_polls = longer(run_state.sight, now)
+    is_over = now - reachable_polls.since >= RECOVERY_PERIOD
+    return replace(run_state, outage_since=None if is_over else run_state.outage_since, sight=reachable_polls)
 
 
 def note_seen(poll: Poll) -> RunState:
@@ -174,12 +184,12 @@ def note_seen(poll: Poll) -> RunState:
     Call this after `note_outage`, which records whether the workload cluster is reachable.
     """
     run_state = poll.run_state
-    unconfirmed = others(poll.snapshot)
+    not_available = others(poll.snapshot)
     scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_of(scope)]
-    watched = [machine for machine in unconfirmed if machine.scope in scopes]
+    watched = [machine for machine in not_available if machine.scope in scopes]
     return replace(
         run_state,
-        seen=dict.fromkeys(seen_available(poll.snapshot), True) | dict(_last_known_readiness(unconfirmed, poll)),
+        seen=dict.fromkeys(seen_available(poll.snapshot), True) | dict(_last_known_readiness(not_available, poll)),
         unavailable=frozenset(machine.uid for machine in watched if not _is_or_was_available(machine, poll)),
         good_at=poll.snapshot.server_time if run_state.outage_since is None else run_state.good_at,
     )
@@ -211,10 +221,12 @@ def _may_have_come_up(machine: Machine, poll: Poll) -> bool:
     run_state = poll.run_state
     milestone = poll.run_state.milestones.get(machine.uid)
     starting = bool(machine.node) and is_young(machine, poll) and not (milestone and milestone.was_ready)
-    return starting and run_state.looked_at is None and not run_state.forgetful
+    is_first_poll = run_state.looked_at is None
+    return starting and is_first_poll and not run_state.forgetful
 
 
 def _is_or_was_available(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is available, or was last known to be if its state is hidden."""
     if not is_hidden(machine):
         return is_available(machine)
     if poll.run_state.outage_since is None:

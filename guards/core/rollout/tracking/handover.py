@@ -1,8 +1,8 @@
 """Track a handover: a new control-plane machine is still starting while the next old one is already being deleted.
 
-Rule G3 tolerates this for a limited time, because the provider does not wait for the new machine to be Ready. It waits
-only for a Node and an etcd member. The run remembers both machines, so that a later commit or revert does not change
-which ones are tolerated.
+The provider does not wait for the new machine to be Ready, but only for a Node and an etcd member. Two machines are
+then unavailable in a healthy rollout, so the budget tolerates this pair for a limited time. The run remembers both
+machines, so that a later commit or revert does not change which ones are tolerated.
 """
 
 from dataclasses import replace
@@ -78,8 +78,7 @@ def _without_ended_handover(poll: Poll) -> RunState:
 def handed_over(poll: Poll) -> Machine | None:
     """Return the new control-plane machine that is still starting while the next old one is being deleted.
 
-    The unavailability budget tolerates this for a limited time (rule G3). None if there is no such machine or that time
-    is over.
+    The unavailability budget tolerates this for a limited time. None if there is no such machine or that time is over.
     """
     pair = _deleting_and_down(poll)
     handover = poll.run_state.handover
@@ -104,8 +103,7 @@ def ends_in(handover: Handover, poll: Poll) -> timedelta:
 def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
     """Return the pair (deleting machine, down machine) if the control plane has exactly one of each, else None.
 
-    A machine that is still starting counts as down. One that only appears down during a workload API outage does not
-    (rule G4).
+    A machine that is still starting counts as down. One that only appears down during a workload API outage does not.
     """
     control_plane = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     deleting = [machine for machine in control_plane if machine.deleting_since is not None]
@@ -116,7 +114,7 @@ def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
 def _may_begin(starting: Machine, poll: Poll) -> bool:
     """Return whether this not-Ready control-plane machine is new and still starting.
 
-    If so, rule G3 allows another machine to be deleted at the same time. New means created recently or during this run;
+    If so, another machine may be deleted at the same time. New means created recently or during this run;
     an older machine may have been Ready and then failed.
 
     The newest machine may qualify even if it is outdated, because a commit may have arrived after its creation.

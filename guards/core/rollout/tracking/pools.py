@@ -1,4 +1,9 @@
-"""Track each pool during a run: whether it replaces machines, and how far a scale-up has come."""
+"""Track each pool during a run: whether it replaces machines, and how far a scale-up has come.
+
+When a run first sees a pool, it "pins" the pool's generation, replicas and strategy in `RunState.pinned`. Later polls
+compare the pool with its `Pin`, to notice a change of the spec, and to tell the new replicas of a scale-up from
+machines that the rollout has lost. A pin is `idle` as long as its pool has had no machine to replace.
+"""
 
 from dataclasses import replace
 
@@ -69,6 +74,8 @@ def _first_pin(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
 
     If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
     was started to roll out this pool.
+
+    `rolling` says whether any pool of the cluster is replacing machines.
     """
     is_first_poll = not poll.run_state.pinned
     idle = not is_replacing(poll, pool)

@@ -1,6 +1,14 @@
 """Follow each machine from its before hooks to its departure: how long it is held, and whether the hooks caused that.
 
-The gate reads the result. A stale preparation needs `beforeMachine` again, and a blamed wait names the hooks.
+A machine normally gets its permit right after its `beforeMachine` hooks. If something holds it then, two things matter:
+
+- The hooks' effect can wear off, as an alert silence does. `Preparation.held` adds up the delay. Once that exceeds a
+  limit, the preparation is stale, and the gate requires the hooks again.
+- The hooks may be the cause, for example by making a health check fail. A hold that begins during or soon after the
+  hooks is "blamed" on them in `RunState.blamed`, so that messages can name them.
+
+Time is "excused", and not added to `held`, while the hooks run, while the machine is free to leave, and during the
+`stableFor` period that the hooks have restarted.
 """
 
 from collections.abc import Iterator
@@ -21,8 +29,12 @@ from guards.shared.hooks import names_in_call
 from guards.shared.stages import Stage
 
 EXCUSED = timedelta(minutes=2)
-"""How long a poll vouches that a prepared machine is not held. Time that no poll vouches for counts as a hold."""
+"""How much time is excused after a poll that finds a prepared machine not held.
+
+If the next poll comes later, as after a pod restart, the rest of the gap counts as a hold.
+"""
 CHECK = "check "
+"""The prefix of a health check's key in `RunState.blamed`."""
 
 
 def note_holds(poll: Poll) -> RunState:
@@ -77,6 +89,7 @@ def next_preparation_poll(poll: Poll) -> timedelta:
 
 
 def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
+    """Yield the machine's name and a new preparation for each round that has just called its before hooks."""
     now = poll.snapshot.server_time
     for round_ in poll.run_state.rounds:
         if round_.stage is not Stage.PREPARE or round_.finished:
@@ -100,6 +113,7 @@ def _has_departed(poll: Poll, name: str, preparation: Preparation) -> bool:
 
 
 def _update_preparation(poll: Poll, name: str, preparation: Preparation) -> Preparation:
+    """Record whether the hooks have ended, whether the coming time is excused, and whether a person must decide."""
     now = poll.snapshot.server_time
     current = round_of(poll, name)
     obstacles = _obstacles(poll, name)
