@@ -1,6 +1,10 @@
 """Report a Machine deletion that does not end: its stage, what blocks it, and what an operator can do.
 
 A run never carries out these remedies. None of them removes an etcd hook or the Machine's own finalizer.
+
+Cluster API deletes a Machine in stages, and names the current stage in the Deleting condition. `_STAGES` has a function
+for each. A "hook" here is one of Cluster API's deletion hooks: an annotation with which a controller holds the
+deletion.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -78,7 +82,7 @@ def _limit(poll: Poll, machine: Machine) -> timedelta:
     return min(poll.parameters.stuck_after, poll.progress_timeout(machine.scope))
 
 
-def _annotating(poll: Poll, machine: Machine, change: str) -> str:
+def _annotate_command(poll: Poll, machine: Machine, change: str) -> str:
     return commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {change}")
 
 
@@ -87,7 +91,7 @@ def _drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list
     skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
     return f"the drain of Node {machine.node}", [
         inspection(unblock, commands.describe_machines(poll, machine)),
-        Remedy(skip, _annotating(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
+        Remedy(skip, _annotate_command(poll, machine, f"{SKIP_DRAIN}=true"), Risk.DATA),
     ]
 
 
@@ -96,7 +100,7 @@ def _volumes(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, li
     skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
     return f"the volumes of Node {machine.node} to detach", [
         inspection(unblock, commands.describe_machines(poll, machine)),
-        Remedy(skip, _annotating(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
+        Remedy(skip, _annotate_command(poll, machine, f"{SKIP_VOLUMES}=true"), Risk.DATA),
     ]
 
 
@@ -111,7 +115,7 @@ def _hooks(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[
     remedies = [inspection(repair, commands.describe_machines(poll, machine))]
     for hook in removable:
         text = f"if you have done its work, remove the hook {hook.partition('/')[2]}, which may protect data"
-        remedies.append(Remedy(text, _annotating(poll, machine, f"{hook}-"), commands.loss_of_removing(machine)))
+        remedies.append(Remedy(text, _annotate_command(poll, machine, f"{hook}-"), commands.loss_of_removing(machine)))
     return awaited, remedies
 
 

@@ -1,7 +1,12 @@
-"""How to replace a successor that is Ready but does not work, once a hook or a check has failed.
+"""Build the remedy that replaces a successor which is Ready but does not work, once a hook or a check has failed.
 
-Cluster API asks to remove a worker of the oldest outdated MachineSet, and that worker may have the last copy. So the
-remedy first makes Cluster API ask for the successor.
+The remedy is a retry: a run that names the successor with `--machine`. A run can only permit a removal that Cluster API
+requests, though. Cluster API starts with the oldest outdated MachineSet, whose healthy workers may have the last copy.
+So the operator must first make it request the successor's removal, with as many of these steps as are needed:
+
+1. Revert or correct the change in git, which makes the successor outdated.
+2. Put the `delete-machine` annotation on the successor.
+3. If an older MachineSet would still go first, take the successor down.
 """
 
 from collections.abc import Iterable
@@ -66,7 +71,11 @@ def _creating_missing_workers(poll: Poll) -> list[Remedy]:
 
 
 def after_a_commit(poll: Poll, ending: Finding) -> Finding:
-    """Add what finishes a revert to the `new-run` finding. An ordinary run would wait for the same failing check."""
+    """Return the finding that asks for a new run after a commit, with a retry as its first remedy if one is needed.
+
+    That is the case if the commit reverts a change whose successor makes a check fail. An ordinary run would wait for
+    the same check, so only a retry can finish the revert.
+    """
     failing = []
     for record in open_replacements(poll):
         if any(is_failing(wait) for wait in closing_waits_of(poll, record)):
@@ -79,7 +88,7 @@ def after_a_commit(poll: Poll, ending: Finding) -> Finding:
 
 def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
     """Return the steps that make Cluster API ask for the successor, followed by the run that names it."""
-    commits, takes_down = _commit(poll, pool, successor)
+    commits, takes_down = _needed_commit(poll, pool, successor)
     commits += _other_commits(poll, pool, successor)
     steps = []
     if commits:
@@ -87,7 +96,7 @@ def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, a
     if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
         # A revert would downgrade the members that have the new version already.
         steps += commands.creating_during_the_upgrade(poll, pool).steps
-    steps += _marks(poll, record, pool, successor)
+    steps += _marking_steps(poll, record, pool, successor)
     if takes_down:
         delay = format_duration(poll.parameters.repair_after)
         text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
@@ -96,7 +105,7 @@ def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, a
         steps.append(stop_active_run(poll))
     elif commits:
         steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
-    steps.append(_submit(poll, successor, defers=takes_down or not record.awaits_only_workloads))
+    steps.append(_submit_step(poll, successor, defers=takes_down or not record.awaits_only_workloads))
 
     retry = _as_remedy(poll, record, successor, steps)
     if commits or takes_down:
@@ -118,8 +127,9 @@ def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[
     return new_run(submit.command, *before, text=submit.text, loss=loss)
 
 
-def _submit(poll: Poll, successor: Machine, *, defers: bool) -> Step:
-    # Each failed successor can keep the check of the other one failing, so earlier names stay.
+def _submit_step(poll: Poll, successor: Machine, *, defers: bool) -> Step:
+    """Return the step that starts the retry. With `defers`, its text says that hooks and checks are postponed."""
+    # With two failed successors, either can keep a check failing. So the command repeats this run's names.
     names = [record.successor for record in retried_records(poll)]
     if successor.name not in names:
         names.append(successor.name)
@@ -156,7 +166,7 @@ def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
     return was_seen_ready(poll, successor)
 
 
-def _commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool]:
+def _needed_commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool]:
     """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
     any_fix = [] if successor.outdated else [f"revert or correct the last change to {pool}"]
     older = _older_sets(pool, successor)
@@ -204,7 +214,7 @@ def _can_return_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     return True
 
 
-def _marks(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
+def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machine) -> list[Step]:
     """Return the steps after which the successor's owner picks no other machine."""
     machines = living(poll.snapshot.machines_in(pool))
     is_next = successor.outdated and by_priority(poll.snapshot, pool, machines)[0] is successor

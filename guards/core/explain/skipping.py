@@ -1,4 +1,8 @@
-"""The `gate skip` remedies, which drop a replacement's hooks or close its record, and what each can lose."""
+"""The `gate skip` remedies, which drop a replacement's hooks or close its record, and what each can lose.
+
+A replacement whose hook or check never passes stays open, and holds the next machine. With `capi-rollout gate skip`, an
+operator can drop only its pending hooks, drop only its wait for the workloads, or close the whole record.
+"""
 
 from collections.abc import Iterator
 
@@ -42,7 +46,11 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
 
 
 def only_closing(poll: Poll, record: Replacement) -> Remedy:
-    """Return how to close a record. It may be the only evidence that a machine which is down has missed a wipe."""
+    """Return the remedy that closes the record, without the narrower alternatives that `closing` adds.
+
+    If another machine is down, the record may be the only evidence that a host was wiped meanwhile. Without the record,
+    a later run would not know that this machine may hold a last copy, so the remedy warns of that.
+    """
     text = commands.how_to_close(record)
     command = commands.close(poll, record)
     successor = successor_of(poll, record)

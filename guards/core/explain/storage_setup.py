@@ -1,4 +1,8 @@
-"""Name a storage setting that will hold a later machine, while an operator can still correct it at leisure."""
+"""Warn early about a storage setting that will hold a later machine.
+
+A failed `storage-setup` precondition delays only the machines whose data it concerns. Their turn may come hours into
+the rollout, so the run reports the failure in advance, and the operator can correct it in the meantime.
+"""
 
 from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.conditions.volumes import against_a_wipe, to_be_wiped
@@ -41,7 +45,7 @@ def setup_ahead(poll: Poll) -> list[Finding]:
 def _beyond_the_next_removal(poll: Poll, turn: Turn, outcomes: list[Outcome]) -> list[Outcome]:
     """Leave out the failures that the pool's next removal reports as waits."""
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
-    if any(record.departed_at for record in records):  # the rebuild may end them
+    if any(record.departed_at for record in records):  # the failures may end once the storage has rebuilt its copies
         return []
     next_up = could_go(poll, turn.pool, turn.removals[0]) if turn.removals else []
     due = {(outcome.rule, outcome.name) for outcome in against_a_wipe(poll, turn.pool, next_up)}

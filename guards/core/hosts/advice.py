@@ -1,4 +1,9 @@
-"""Tell an operator which freed host needs them, and why."""
+"""Tell an operator which freed host needs them, and why.
+
+A freed host needs an operator if no run may reboot it, if its reboot or wipe has not worked, or if it may hold a last
+copy (`_problem`). If a new Machine is waiting for the host, the run reports an urgent wait. Otherwise the host is
+"spare", and the run normally only logs a note.
+"""
 
 import shlex
 from collections.abc import Iterator
@@ -37,10 +42,11 @@ def spare_host_findings(poll: Poll) -> Iterator[Finding]:
 
 
 def urgent_spare_hosts(poll: Poll) -> list[Finding]:
-    """Return those notes that must page all the same.
+    """Return the findings of `spare_host_findings` that must page an operator although no Machine is waiting.
 
-    An old installation brings back its Node and etcd member. And the failure that puts the data at risk can also keep
-    a provider from creating the Machine that would wait.
+    There are two cases. A host that has booted its old installation brings back its Node and its etcd member. And a
+    host whose data is at risk may only seem spare, because the same failure keeps the provider from creating the new
+    Machine.
     """
     urgent = set()
     for host in left_hosts(poll):
@@ -50,9 +56,10 @@ def urgent_spare_hosts(poll: Poll) -> list[Finding]:
 
 
 def hosts_to_keep(poll: Poll) -> Iterator[Finding]:
-    """Yield a warning for each host that may have a last copy, for a run that ends and so sends no page about it.
+    """Yield a warning for each host that may have a last copy, for the final message of a run that fails.
 
-    Its operator sees a Machine without a host, and would reach for the reset button.
+    Without the warning, the operator would see a Machine that waits for a host, and might reset the host and so wipe
+    it.
     """
     reboots_by_hand = any(waiver.startswith("host-power") for waiver in poll.parameters.waive)
     for host in poll.run_state.freed_hosts.values():
@@ -89,7 +96,10 @@ def _is_awaited(poll: Poll, host: FreedHost) -> bool:
 
 
 def _key(poll: Poll, host: FreedHost) -> str:
-    """A risk is news, even to an operator who has already been asked to reboot the host."""
+    """Return the key that identifies the host's problem in notifications.
+
+    It includes any risk to the data, so that an operator who was already asked to reboot the host is notified again.
+    """
     key = f"{host.server} {host.machine} {host.stage}"
     risks = _risks(poll, host)
     return f"{key} last-copy/{risks[0].name}" if risks else key
@@ -128,6 +138,7 @@ def _problem(poll: Poll, host: FreedHost) -> str:
 
 
 def _after_reboot(poll: Poll, host: FreedHost, waited: timedelta) -> str:
+    """Return the problem of a host whose wipe has not begun after a reboot request. Empty while it still has time."""
     limit = poll.parameters.repair_after
     if waited < limit:
         return ""
@@ -192,6 +203,7 @@ def _reboot_command(host: FreedHost) -> str:
 
 
 def _after_its_return(poll: Poll, host: FreedHost) -> Remedy:
+    """Return the remedy for a host that has booted its old installation instead of booting from the network."""
     steps = [Step(f"make {host} boot from the network first, and check that Sidero's DHCP and iPXE answer it")]
     if host.scope is Scope.CONTROL_PLANE:
         steps.append(Step(f"if {host.node or 'it'} has joined etcd again, remove that member"))

@@ -1,4 +1,9 @@
-"""Decide whether a freed host may have the last copy of some data. Its disks stay intact until its reboot."""
+"""Decide whether a freed host may have the last copy of some data. Its disks stay intact until its reboot.
+
+The checks allowed the removal because other machines had copies of the data. If one of those machines fails between the
+permit and the reboot, the freed host may have the only copy left. Each reason to suspect this is a `DataRisk`, and
+withholds the reboot. A user can accept a risk that has a name with the waiver `last-copy/NAME`.
+"""
 
 from collections.abc import Iterable
 
@@ -18,9 +23,12 @@ MOST_RISKS = 3
 
 
 def data_risks(poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
-    """Return the reasons not to wipe the host. A mere lack of redundancy is none: only the successor can end it."""
+    """Return the reasons not to wipe the host.
+
+    Reduced redundancy alone is not a reason: only the successor can restore it, and the successor needs this host.
+    """
     risks = _lost_peers(poll, host)
-    if poll.parameters.storage:  # otherwise they are those of an earlier run
+    if poll.parameters.storage:  # without `storage` entries, any stored risks are left over from an earlier run
         risks += host.storage_risks or ()
     return unwaived(poll, risks)
 
@@ -36,7 +44,10 @@ def _is_accepted(poll: Poll, name: str) -> bool:
 
 
 def _lost_peers(poll: Poll, host: FreedHost) -> list[DataRisk]:
-    """These count beside any `storage` entry, which need not cover all the data."""
+    """Return the risks from other machines that have failed or disappeared since the permit.
+
+    They apply even if the `storage` systems report no risk, because those need not cover all the data.
+    """
     if not host.permitted:
         return []  # there is no earlier state to compare with, and no run reboots it
     risks = []

@@ -1,4 +1,8 @@
-"""Record which Machines served when a removal was permitted. The checks relied on their copies of the data."""
+"""Record the state of the other Machines, a host's "peers", at the time when its removal is permitted.
+
+The checks that allowed the removal relied on the peers' copies of the data. Before the freed host is wiped,
+`last_copies` compares the peers with this record, to find any that have been lost since.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -24,6 +28,7 @@ def machines_that_are_down(poll: Poll) -> list[str]:
 
 
 def serving_machines(poll: Poll) -> list[str]:
+    """Return the names of the Machines whose Node is known to be Ready, apart from those that leave."""
     return [machine.name for machine in poll.snapshot.machines if _is_up(machine) and not is_departing(machine)]
 
 
@@ -39,9 +44,10 @@ def with_peers(poll: Poll, host: FreedHost) -> FreedHost:
 
 
 def without_permitted_peers(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
-    """Stop relying on the Machines that left in good health with a permit, as a budget above one allows.
+    """Return the hosts, with the peers that have left in good health and with a permit removed from `serving`.
 
-    The permit for a repair excuses nothing, because that Machine's copies were lost before it.
+    With a budget above one, a second machine may go before the first host is wiped, and that is not a failure. A peer
+    that was removed because it was broken stays listed: its copies were lost before it got its permit.
     """
     excused = {host.machine for host in hosts.values() if host.permitted and host.machine in (host.serving or ())}
     recorded = {host.machine for host in hosts.values() if host.serving}

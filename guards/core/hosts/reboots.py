@@ -1,4 +1,10 @@
-"""Decide whether a run may reboot a freed host. Sidero then wipes all of its disks."""
+"""Decide whether a run may reboot a freed host. Sidero then wipes all of its disks.
+
+The reboot cannot be undone, so the run must be sure what it reboots. Before the permit, it records the ID of the Talos
+installation on the host, and it later sends the request only if that same installation answers.
+
+Each `why_*` function tests one requirement. It returns the reason against the reboot, or "" if there is none.
+"""
 
 from collections.abc import Collection, Iterable
 from datetime import timedelta
@@ -65,6 +71,7 @@ def old_installation(host: FreedHost, answers: Iterable[Installation | Unanswere
 
 
 def has_booted_again(host: FreedHost, answer: Installation) -> bool:
+    """Return whether the old installation has started again since a run asked it to reboot."""
     return host.reboots > 0 and not answer.booted_with(host.boot_time)
 
 

@@ -1,4 +1,15 @@
-"""Maintain `RunState.freed_hosts`: record a host while its Machine exists, and follow it until it is wiped."""
+"""Maintain `RunState.freed_hosts`: record a host while its Machine exists, and follow it until it is wiped.
+
+A host passes through these stages (`HostStage`):
+
+1. IN_USE: its Machine is about to get a permit (`with_next_hosts`), or has begun to leave (`with_departures`).
+2. LEFT: its Machine is gone.
+3. RELEASED: Sidero no longer reports its Server as in use (`with_servers`).
+4. REBOOTED: a run has requested a reboot. RETURNED follows if the old installation comes up again.
+5. WIPING: Sidero's agent is erasing its disks.
+
+The host is forgotten once its Server is clean or bound again, or turns out to have a BMC.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -101,7 +112,7 @@ def _following_their_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dic
 
 
 def _left_with_a_permit(poll: Poll, host: FreedHost, machine: Machine | None) -> bool:
-    """Decide that when the departure is first seen. `machine` is None if it is gone by then.
+    """Return whether a permit covered the departure that this poll first sees. `machine` is None if it is gone.
 
     The cause in the replacement's record is not enough. It outlasts a revoked permit, and the removal of a successor
     reuses the record.
@@ -151,7 +162,8 @@ def with_next_hosts(poll: Poll) -> Poll:
         if answer := poll.snapshot.probed.installations.get(machine.name):
             addresses = tuple(dict.fromkeys((answer.address, *host.addresses)))
             host = replace(host, installation=answer.id, addresses=addresses)
-        # A revoked permit can still be used, but no check has allowed for the failure that revoked it.
+        # If a peer fails and the permit is revoked, the controller may still use it. Keep the earlier list of peers
+        # then, so that the failure counts as a risk to the data.
         if machine in allowed:
             host = with_peers(poll, host)
         hosts[machine.server] = host
@@ -195,6 +207,7 @@ def _is_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:
 
 
 def _in_use(poll: Poll, machine: Machine) -> FreedHost:
+    """Return a new entry for the machine's host. Addresses that another Machine lists too come last."""
     # A virtual IP is listed on the Machine that holds it, and moves to another one.
     shared: set[str] = set()
     for other in poll.snapshot.machines:
@@ -212,4 +225,5 @@ def _in_use(poll: Poll, machine: Machine) -> FreedHost:
 
 
 def _reaching(poll: Poll, host: FreedHost, stage: HostStage) -> FreedHost:
+    """Return the host moved to this stage."""
     return replace(host, stage=stage, since=poll.snapshot.server_time, obstacle="")

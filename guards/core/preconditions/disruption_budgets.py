@@ -1,4 +1,9 @@
-"""Decide whether a PodDisruptionBudget makes a drain impossible, by the rules of the Eviction API."""
+"""Decide whether a PodDisruptionBudget makes a drain impossible, by the rules of the Eviction API.
+
+Cluster API drains a Node before it deletes the Machine, and retries a refused eviction. A budget that allows no
+eviction right now is normal while pods restart. This module reports the cases that waiting cannot fix, such as a budget
+that requires all of its pods, or a pod that two budgets select. "Budget" here always means a PodDisruptionBudget.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -33,8 +38,11 @@ class Budget:
     """Whether the PodDisruptionBudget's status reflects its current spec (`observedGeneration` is up to date)."""
     sync_failed: bool
     expected: int
+    """`status.expectedPods`."""
     desired: int
+    """`status.desiredHealthy`."""
     allowed: int
+    """`status.disruptionsAllowed`."""
 
     def selects(self, pod: "Pod") -> bool:
         return pod.namespace == self.namespace and self.selector is not None and self.selector.matches(pod.labels)
@@ -205,7 +213,7 @@ def _refusal(budget: Budget, selected: Sequence[Pod], index: _Index) -> Obstacle
 
 
 def _advice_for_managed_budget(budget: Budget, selected: Sequence[Pod], index: _Index) -> str:
-    """Return the advice for a budget that an operator owns and that nobody can relax. Empty for any other."""
+    """Return the advice for a budget that Longhorn or CloudNativePG manages. Empty for any other."""
     owners = {pod.controller for pod in selected}
     waiver = f"disruption-budget/{budget.namespace}"
     if owners == {"InstanceManager"}:

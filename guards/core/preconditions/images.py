@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 from guards.core.outcomes import Status
 
 _PART = r"[a-z0-9]+(?:[._-]+[a-z0-9]+)*"
+# A container image reference: [HOST/]REPOSITORY[:TAG][@DIGEST].
 _REFERENCE = re.compile(
     r"(?:(?P<host>(?:[-A-Za-z0-9.]+|\[[0-9A-Fa-f:]+\]):\d{1,5}|localhost|[-A-Za-z0-9]+(?:\.[-A-Za-z0-9]+)+)/)?"
     rf"(?P<repository>{_PART}(?:/{_PART})*)(?::(?P<tag>\w[-\w.]{{0,127}}))?(?:@(?P<digest>[a-z0-9]+:[0-9a-f]{{32,}}))?",

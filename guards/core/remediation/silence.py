@@ -1,4 +1,9 @@
-"""Track since when each suspect machine has been unreachable, counting only silence that is the machine's own."""
+"""Track since when each machine that is down has been unreachable through the Talos API.
+
+An unreachable machine cannot be rebooted, so a lasting silence can lead to its deletion. The fault may lie in this
+pod's network instead. A machine therefore counts as "silent" only if its kubelet has stopped reporting too, and most
+other machines answer.
+"""
 
 from dataclasses import replace
 from datetime import datetime, timedelta

@@ -1,4 +1,11 @@
-"""Decide whether anybody has asked for a run. A person always has, but an event may only have been repeated."""
+"""Decide whether anybody has asked for a run, before the run does anything.
+
+A run that a person submits is always admitted. A triggered run may stem from an event that was delivered twice or late,
+and must not restart a rollout that has failed or was stopped. So each generation of the control plane gets at most one
+triggered run. A run of the backstop is admitted only if nothing has changed since it was created.
+
+`declined` makes the decision. `after_declining` and `after_admitting` update the request record with it.
+"""
 
 from dataclasses import replace
 
@@ -58,7 +65,11 @@ def declined(poll: Poll, record: RequestRecord, run: Submission, last: LastRun |
 
 
 def _has_had_a_run(pool: Pool, generation: int, run: Submission, last: LastRun | None) -> bool:
-    """Find a run that recorded no request for the generation: that of an earlier release, or of an earlier commit."""
+    """Return whether the last run's result shows that this generation has had a run.
+
+    The request record can lack that run: an earlier release kept no record, and a run that was started for an earlier
+    commit may have rolled this generation out too.
+    """
     if last is None or last.run == run.uid:
         return False
     if last.workflow == run.name:
@@ -68,13 +79,16 @@ def _has_had_a_run(pool: Pool, generation: int, run: Submission, last: LastRun |
 
 
 def _predates_a_stop(pool: Pool, record: RequestRecord, run: Submission) -> bool:
+    """Return whether the rollout was stopped after the control plane had changed or this run was created."""
     if record.stopped_at is None:
         return False
     return min(run.created_at, pool.changed_at or run.created_at) < record.stopped_at
 
 
 def _why_possibly_repeated(poll: Poll, pool: Pool, record: RequestRecord, run: Submission) -> str:
-    # A run that is terminated in the queue records nothing. Only its Workflow rejects the event, until that expires.
+    """Return why the event may be an old one although no run is recorded for it, or "" if it is new."""
+    # A run that is terminated in the queue records nothing. While its Workflow exists, a repeated event cannot create
+    # another of the same name. After RUN_KEPT the Workflow is deleted, and that protection ends.
     if pool.changed_at and run.created_at - pool.changed_at >= RUN_KEPT:
         return f"{pool} has not changed for {RUN_KEPT.days} days"
     if known_generation(record, poll.snapshot):

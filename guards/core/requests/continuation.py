@@ -1,4 +1,13 @@
-"""Decide which run the backstop may start for a Cluster that has work left, and no active run."""
+"""Decide which run the backstop may start for a Cluster that has work left, and no active run.
+
+There are two cases:
+
+- The last run ended for a harmless reason, such as a lost pod. The backstop continues it with the same arguments, but
+  only for the specs that it was started for.
+- With `backstop: all`, there is a new change that triggers no run, such as a commit to the workers alone.
+
+The backstop never continues after a stop, a failure or a repair run. Each of its executions is called a "pass".
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -65,6 +74,7 @@ def arguments_of_next_run(
 def _may_be_followed(
     request: RolloutRequest, record: RequestRecord, snapshot: Snapshot, lease_state: LeaseState
 ) -> bool:
+    """Return whether the backstop may start any run after the run of this request."""
     if request.is_repair or request.submission.origin is Origin.OWN_WORKFLOW:
         return False
     if lease_state.progress_run == request.submission.uid and lease_state.progress and lease_state.progress.restored:
@@ -109,6 +119,7 @@ def _arguments_for_a_change(poll: Poll, record: RequestRecord) -> dict[str, str]
 
 
 def _is_calm(poll: Poll) -> bool:
+    """Return whether a new rollout may start unattended: the specs have rested, and all machines are available."""
     snapshot = poll.snapshot
     if poll.parameters.enforce and not plan(poll):
         return False  # only a replacement is open, such as one by a MachineHealthCheck
@@ -116,6 +127,7 @@ def _is_calm(poll: Poll) -> bool:
 
 
 def has_rested(snapshot: Snapshot) -> bool:
+    """Return whether no pool's spec is known to have changed within REST."""
     return all(snapshot.server_time - pool.changed_at >= REST for pool in snapshot.pools if pool.changed_at)
 
 
@@ -136,7 +148,10 @@ def fruitless_runs(snapshot: Snapshot, record: RequestRecord) -> int:
 
 
 def next_run_name(snapshot: Snapshot, record: RequestRecord) -> str:
-    """Name the backstop's run after what its decision rests on, so that preflight sees whether that still holds."""
+    """Return the name for the backstop's next run, which contains a hash of the facts that justify the run.
+
+    Preflight computes the name again. If it differs, a commit, a stop or another run came in between, and the run ends.
+    """
     earlier_run = record.request.submission.uid if record.request else ""
     specs = specs_of(snapshot)
     grounds = [snapshot.cluster.uid, earlier_run, str(record.ending), str(record.waiting_since)]

@@ -37,6 +37,7 @@ def expiring(dates: ExpiryDates, parameters: Parameters, now: datetime) -> Itera
 
 
 def _candidates(dates: ExpiryDates, parameters: Parameters) -> Iterator[tuple[str, str, datetime, Remedy]]:
+    """Yield the finding's key, a description, the expiry date and the remedy for everything that can expire."""
     file = talosconfig_key(parameters.cluster_namespace, parameters.cluster_name)
     for secret, expires_at in dates.talosconfigs.items():
         issue = f"talosctl -n CONTROL_PLANE_ADDRESS config new --roles=os:operator --crt-ttl=720h {file}"
@@ -61,13 +62,14 @@ def _new_kubeconfig(parameters: Parameters, secret: str, file: str, *first: Step
 
 
 def _storing(parameters: Parameters, secret: str, file: str, *first: Step) -> Remedy:
-    """A patch keeps the keys of the other clusters."""
+    """Return the remedy that stores `file` in the Secret. It uses a patch, to keep the keys of the other clusters."""
     kubectl = f"kubectl -n {parameters.workflow_namespace}"
     content = f"{kubectl} create secret generic {secret} --from-file={file} --dry-run=client -o json"
     return safe("store it", f"{content} | {kubectl} patch secret {secret} --patch-file /dev/stdin", *first)
 
 
 def _rotation(parameters: Parameters) -> Remedy:
+    """Return the remedy that renews the control plane's certificates by replacing its machines."""
     commit = Step("unless the control plane is outdated already, set its certificatesExpiryDays to 21 or more")
     submit = submit_without_a_poll(parameters, Scope.CONTROL_PLANE)
     return new_run(submit, commit, text="start a run, unless one is active")

@@ -1,4 +1,9 @@
-"""What the backstop announces: a run that has stopped polling, and work that waits for a person."""
+"""What the backstop announces: a run that has stopped polling, and work that waits for a person.
+
+A run that polls sends its own notifications, and the backstop covers the time in which none does. Each execution of the
+backstop, a "pass", can produce a `Notice`. The request record stores when its topic was last sent, so a notice is
+repeated daily or weekly instead of at every pass.
+"""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -48,6 +53,8 @@ class Notice:
 
 @dataclass(frozen=True, slots=True)
 class UnfinishedRun:
+    """A Workflow of the Cluster that is queued or running."""
+
     name: str
     uid: str
     is_pending: bool
@@ -57,6 +64,7 @@ class UnfinishedRun:
 
 
 def is_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
+    """Return whether the notice has never been sent, or was sent long enough ago for a reminder."""
     sent_at = record.notified.get(notice.topic)
     # After the clock was set back, the time can be far in the future.
     return sent_at is None or abs(now - sent_at) >= (WEEKLY if notice.is_deliberate else REMINDER)
@@ -125,6 +133,7 @@ def of_waiting_work(poll: Poll, record: RequestRecord, lease_state: LeaseState) 
 
 
 def _undone_replacements(poll: Poll, *, is_healthy: bool) -> str:
+    """Describe the open replacements that may not complete without a run. Empty if there are none."""
     undone = []
     for record in replacements_to_finish(poll):
         if record.departed_at and (only_a_run_closes(poll, record) or not is_healthy):
