@@ -1,6 +1,15 @@
 """Read the parameters from the command line, a file and the environment.
 
 Precedence: flag, file, environment, default.
+
+A *verb* is the subcommand that selects a step, and a *knob* is the definition of one parameter (`ParameterSpec`). One
+WorkflowTemplate serves all clusters, so the parameter `siteValues` carries each cluster's settings from `rollout.yaml`.
+They fill in the parameters that a run leaves empty:
+
+    defaults:
+      deadline: "48h"
+    default/homelab:
+      enforce: "true"
 """
 
 import argparse

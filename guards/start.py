@@ -55,7 +55,7 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
         command = read_command(argv, os.environ)
         client = _client(command, stop)
         try:
-            code = _step(command, client, journal, stop)
+            code = _run_verb(command, client, journal, stop)
             _end_progress(command, code, client, journal, stop)
             return code
         finally:
@@ -87,7 +87,7 @@ def _client(command: Command, stop: threading.Event) -> Client:
         raise BadInput(str(error)) from error
 
 
-def _step(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
+def _run_verb(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
     """Run the verb. Imports are local throughout this module, so that a pod loads only what its verb needs."""
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
@@ -107,7 +107,7 @@ def _step(command: Command, client: Client, journal: Journal, stop: threading.Ev
     if command.verb == DRILL:
         from guards.drill.examine import Drill, evaluations
 
-        tools = _tools(parameters, client, stop)
+        tools = _probe_tools(parameters, client, stop)
         checks = evaluations(parameters, client.connection, tools.secrets)
         drill = Drill(client, client, parameters, tools, checks, _receiver(parameters))
         return int(drill.run(journal).exit)
@@ -123,18 +123,22 @@ def _environment(
     environment = Environment(client, client, journal, machines, _receiver(parameters))
     supervises = verb in (*SCOPES, WAIT)
     if supervises and parameters.checks:
-        environment = replace(environment, readings=partial(_monitor(parameters, client).follow, stop))
+        environment = replace(environment, readings=partial(_check_monitor(parameters, client).follow, stop))
     if parameters.preconditions:
-        environment = replace(environment, tools=_tools(parameters, client, stop))
+        environment = replace(environment, tools=_probe_tools(parameters, client, stop))
     if supervises or verb == "preflight":
-        environment = replace(environment, heartbeats=_heartbeats(parameters, client, stop))
+        environment = replace(environment, heartbeats=_heartbeat_source(parameters, client, stop))
     if supervises and parameters.compares_workloads:
-        environment = replace(environment, workloads=_workloads(parameters, client, environment.tools, stop))
+        environment = replace(environment, workloads=_workload_monitor(parameters, client, environment.tools, stop))
     return environment
 
 
 def _end_progress(command: Command, code: int, client: Client, journal: Journal, stop: threading.Event) -> None:
-    """Withdraw the pod's estimate of the work to come, unless its failure ends the run, which then keeps it."""
+    """Reset this pod's progress in Argo to 1/1 if the run continues after it.
+
+    A running pod reports an estimate of the remaining work, which Argo would count as done once the pod has ended. If
+    the pod's failure ends the run, the estimate stays, and shows how far the run got.
+    """
     goes_on = code == Exit.DONE or (command.verb == ROUND and code == Exit.REFUSED)
     if goes_on and command.verb in ("preflight", VERDICT, *SCOPES, WAIT, ROUND) and NODE_ID in os.environ:
         journal.progress(1, 1)
@@ -153,7 +157,7 @@ def _machines(verb: str, parameters: Parameters, client: Client, stop: threading
     return TalosClient(talosconfig, client.now, stop=stop)
 
 
-def _monitor(parameters: Parameters, client: Client) -> "Monitor":
+def _check_monitor(parameters: Parameters, client: Client) -> "Monitor":
     from guards.checks.credentials import mounted
     from guards.checks.evaluator import Evaluator
     from guards.checks.monitor import Monitor
@@ -165,8 +169,12 @@ def _monitor(parameters: Parameters, client: Client) -> "Monitor":
     return Monitor(evaluators, client, client.wake)
 
 
-def _heartbeats(parameters: Parameters, client: Client, stop: threading.Event) -> Callable[[], Heartbeats | None]:
-    """Return the source of heartbeats. It looks for the mark of `connect` each time, as kubelet updates the mount."""
+def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Event) -> Callable[[], Heartbeats | None]:
+    """Return a function that returns the Nodes' latest heartbeats, or None if the cluster is not connected.
+
+    `connect` marks a cluster with a key in a mounted Secret. The key can appear while the pod runs, so each call looks
+    for it.
+    """
     cluster = parameters.cluster_namespace, parameters.cluster_name
     mark = Path(SECRETS_FOLDER, KUBECONFIGS, connected_key(*cluster))
 
@@ -182,7 +190,7 @@ def _heartbeats(parameters: Parameters, client: Client, stop: threading.Event) -
     return lambda: monitor().follow(stop) if mark.exists() else None
 
 
-def _workloads(parameters: Parameters, client: Client, tools: Tools, stop: threading.Event) -> "WorkloadMonitor":
+def _workload_monitor(parameters: Parameters, client: Client, tools: Tools, stop: threading.Event) -> "WorkloadMonitor":
     from guards.workloads.monitor import WorkloadMonitor, sessions_of
 
     monitor = WorkloadMonitor(sessions_of(parameters, tools.secrets), parameters, client, client.wake)
@@ -190,7 +198,7 @@ def _workloads(parameters: Parameters, client: Client, tools: Tools, stop: threa
     return monitor
 
 
-def _tools(parameters: Parameters, client: Client, stop: threading.Event) -> Tools:
+def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) -> Tools:
     from guards.checks.credentials import mounted
     from guards.talos.sidecar import delivered
 
@@ -204,6 +212,7 @@ def _tools(parameters: Parameters, client: Client, stop: threading.Event) -> Too
 
 
 def _surroundings(parameters: BackstopParameters) -> "Surroundings":
+    """Return what the backstop needs besides the API server: receivers, credentials' expiry dates and a URL to ping."""
     from guards.runner.backstop import Surroundings
     from guards.runner.backstop.expiries import mounted_expiries
 

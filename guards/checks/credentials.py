@@ -2,6 +2,8 @@
 
 Whoever writes such a Secret must not be able to make the step run a program or send a local file, for example through a
 kubeconfig. A Secret's content never appears in messages.
+
+The parameter `where` names a credential's location for error messages, as in `key default.homelab of Secret NAME`.
 """
 
 import base64
@@ -91,11 +93,13 @@ def _current_context(content: bytes, where: str) -> tuple[dict[str, Any], dict[s
 
 
 def bearer(token: str, where: str) -> Callable[[], str | None]:
+    """Return an `Endpoint.authorization` that sends this token, or no header if the token is empty."""
     header = sendable(f"Bearer {token.strip()}", where) if token else None
     return lambda: header
 
 
 def basic(username: bytes, password: bytes, where: str) -> Callable[[], str | None]:
+    """Return an `Endpoint.authorization` for HTTP basic authentication. Raise Unusable if the login is invalid."""
     if not username or not password:
         raise Unusable(f"{where} has no {'password' if username else 'username'}; basic authentication needs both keys")
     if b":" in username:
@@ -113,6 +117,7 @@ def written(path: Path, content: bytes | None) -> str | None:
 
 
 def _entry(document: dict[str, Any], kind: str, name: object, where: str) -> dict[str, Any]:
+    """Return the settings of the kubeconfig's context, cluster or user with this name."""
     entries = document.get(f"{kind}s")
     if name and isinstance(entries, list):
         for entry in entries:

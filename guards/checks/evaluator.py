@@ -38,23 +38,23 @@ class Evaluator:
                 with TemporaryDirectory() as folder:
                     outcome = prometheus.evaluate(source, self.secrets, Path(folder))
             elif isinstance(source, LinstorCheck):
-                outcome = self._linstor(source)
+                outcome = self._evaluate_linstor(source)
             else:
-                outcome = self._objects(source)
+                outcome = self._evaluate_objects(source)
         except (Unusable, ValueError) as error:
             outcome = Outcome(State.FAILING, str(error))
         except (CelMissing, KubeError, OSError) as error:
             outcome = Outcome(State.UNKNOWN, str(error))
         return replace(outcome, seen=printable(outcome.seen, SEEN_LIMIT))
 
-    def _linstor(self, source: LinstorCheck) -> Outcome:
-        # Building the models of its API takes time and memory, which only a cluster with LINSTOR should spend.
+    def _evaluate_linstor(self, source: LinstorCheck) -> Outcome:
+        # Imported late: building the pydantic models of LINSTOR's API takes time and memory.
         from guards.checks.linstor import health, reading
 
         with self._workload.session(source.secret, self.timeout) as client:
             return health.evaluate(reading.read_state(client, source.linstor_namespace), source.may_be_missing)
 
-    def _objects(self, source: ObjectCheck) -> Outcome:
+    def _evaluate_objects(self, source: ObjectCheck) -> Outcome:
         if self._expression is None:
             self._expression = Expression(source.expression)
         expression = self._expression

@@ -1,4 +1,8 @@
-"""CEL expressions over one Kubernetes object. The library takes 10 MiB, so it is imported on first use."""
+"""CEL expressions over one Kubernetes object. The library takes 10 MiB, so it is imported on first use.
+
+CEL returns only true or false. To tell the operator why a check fails, this module also searches the expression's text
+for the fields that it reads, and reports their values, as in `status.phase="Degraded"`.
+"""
 
 import json
 import re
@@ -11,9 +15,12 @@ from guards.kube.ports import Object
 from guards.shared.text import printable
 
 _FIELD = re.compile(r"(?<![\w.])object((?:\.[A-Za-z_]\w*\b(?!\())+)")
+"""A field that an expression reads, such as `object.status.phase`, without a method call that follows it."""
 _LITERAL = re.compile(r"""(['"])(.*?)\1""")
 _STATUS_CODE = re.compile(r"^[A-Z_]+: (ERROR: )?(<input>:)?")
+"""The prefix of the library's error messages, such as `INVALID_ARGUMENT: ERROR: <input>:`."""
 _BARE_FIELD = re.compile(r"undeclared reference to '\.?((?:status|spec|metadata)\b[\w.]*)'")
+"""The compiler's error for a common mistake: `status.phase` in place of `object.status.phase`."""
 
 
 class CelMissing(Exception):
@@ -41,7 +48,7 @@ class Expression:
         except RuntimeError as error:
             bare = _BARE_FIELD.search(str(error))
             hint = f"; fields start at `object`: write object.{bare[1]}" if bare else ""
-            raise ValueError(f"not valid CEL: {_message(error)}{hint}") from error
+            raise ValueError(f"not valid CEL: {_error_message(error)}{hint}") from error
         return_type = self._program.return_type()
         if return_type not in (cel.Type.BOOL, cel.Type.DYN):
             raise ValueError(f"the expression returns {return_type.name().lower()}, expected a boolean")
@@ -56,9 +63,9 @@ class Expression:
         try:
             result = self._program.eval(data={"object": item, "now": now})
         except (RuntimeError, ValueError, OverflowError) as error:
-            return f"error: {_message(error)}"
+            return f"error: {_error_message(error)}"
         if result.type() == self._error:
-            return f"error: {_message(result.value())}"
+            return f"error: {_error_message(result.value())}"
         if result.type() != self._boolean:
             return f"the result is a {result.type().name().lower()}, not a boolean"
         if result.value() is True:
@@ -71,7 +78,7 @@ class Expression:
             # A field that is only the way to another one, as in `has(object.status)`, would report too much.
             is_parent = any(other.startswith(f"{path}.") for other in self._fields)
             if not is_parent:
-                parts += reasons(path, _at(item, path), self._literals)
+                parts += reasons(path, _value_at(item, path), self._literals)
         parts.append(self.values(item))
         return " ".join(part for part in parts if part)
 
@@ -86,7 +93,7 @@ class Expression:
         """Format the object's scalar fields that the expression refers to, such as `status.phase="Ready"`."""
         pairs = []
         for path in self._fields:
-            value = _at(item, path)
+            value = _value_at(item, path)
             if isinstance(value, str | int | float):
                 pairs.append(f"{path}={printable(json.dumps(value, ensure_ascii=False), 60)}")
         return " ".join(pairs)
@@ -102,11 +109,11 @@ def why_invalid(text: str) -> str | None:
     return None
 
 
-def _at(value: Any, path: str) -> Any:
+def _value_at(value: Any, path: str) -> Any:
     for key in path.split("."):
         value = value.get(key) if isinstance(value, dict) else None
     return value
 
 
-def _message(error: object) -> str:
+def _error_message(error: object) -> str:
     return printable(_STATUS_CODE.sub("", str(error).partition("\n")[0]), 200)

@@ -1,4 +1,9 @@
-"""Read the Node Leases of a connected cluster, in the background so that a slow API server delays no poll."""
+"""Read the Node Leases of a connected cluster, in the background so that a slow API server delays no poll.
+
+Each kubelet renews a Lease in the workload cluster every few seconds. When a machine dies, these *heartbeats* stop well
+before its Machine ceases to be Ready. A run reads them so that it does not remove another machine in that gap. A
+cluster is *connected* once `capi-rollout connect` has stored a read-only kubeconfig for it.
+"""
 
 import threading
 from collections.abc import Callable
@@ -82,6 +87,7 @@ class HeartbeatMonitor:
 
 
 def _has_changed(before: Heartbeats, after: Heartbeats) -> bool:
+    """Return whether reads began or ceased to fail, the first read succeeded, or a Node's state changed."""
     if bool(before.error) != bool(after.error):
         return True
     if (before.read_at is None) != (after.read_at is None):

@@ -1,4 +1,12 @@
-"""The reasons that an object gives for its state, in the lists and maps that a failed expression reads."""
+"""The reasons that an object gives for its state, in the lists and maps that a failed expression reads.
+
+An expression that searches a list or a map has no single value that explains why it is false. This module picks out the
+entries that are likely to explain it. It recognizes three shapes:
+
+    status.ceph.details=[MON_DOWN,OSD_DOWN]       a map of codes that each have a message
+    status.instancesStatus.failed=[db-2]          a list of names within a map
+    status.conditions[Ready]=False(DiskFull)      a condition that the expression names, and that is not True
+"""
 
 from collections.abc import Collection, Iterator
 from typing import Any
@@ -6,13 +14,13 @@ from typing import Any
 from guards.shared.text import printable
 
 _DEPTH = 3
-"""How far below a field conditions are looked for. That reaches a map of parts which each have a list of them."""
+"""How many levels below a field to search for conditions. This reaches `status.diskStatus.DISK.conditions`."""
 
 
 def reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
-    """Yield what the value of one field reports. `literals` are the strings in the expression.
+    """Yield the reasons in `value`, which is the content of the field at `path`.
 
-    That is a map's codes if each has a message, its lists of names, and the named conditions that are not True.
+    `literals` are the string literals of the expression. Only conditions of these types are reported.
     """
     if isinstance(value, dict) and value:
         if all(isinstance(entry, dict) and "message" in entry for entry in value.values()):
@@ -20,13 +28,13 @@ def reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
         for key, entry in value.items():
             if isinstance(entry, list) and entry and all(isinstance(name, str) for name in entry):
                 yield f"{path}.{printable(key, 60)}={_format_list(entry)}"
-    yield from _conditions(path, value, literals, _DEPTH)
+    yield from _unmet_conditions(path, value, literals, _DEPTH)
 
 
-def _conditions(path: str, value: Any, literals: Collection[str], depth: int) -> Iterator[str]:
+def _unmet_conditions(path: str, value: Any, literals: Collection[str], depth: int) -> Iterator[str]:
     if isinstance(value, dict) and depth:
         for key, entry in value.items():
-            yield from _conditions(f"{path}.{key}", entry, literals, depth - 1)
+            yield from _unmet_conditions(f"{path}.{key}", entry, literals, depth - 1)
     elif isinstance(value, list):
         for condition in value:
             if not isinstance(condition, dict) or str(condition.get("type")) not in literals:

@@ -36,7 +36,7 @@ class Kind:
     plural: str
     versions: tuple[str, ...]
     field_selector: str = ""
-    """It limits a list of this kind."""
+    """The field selector that is sent with each list request for this kind. Empty to list all objects."""
 
     def where(self, field: str, value: str) -> "Kind":
         """Return the kind for a list of only those objects that have this value, which must be a Kubernetes name."""

@@ -18,11 +18,13 @@ class KubeError(Exception):
     remedies: tuple[Remedy, ...] = ()
 
     def advising(self, *remedies: Remedy) -> Self:
+        """Attach remedies to this error and return it, for use in a `raise` statement."""
         self.remedies = remedies
         return self
 
     @property
     def cause(self) -> str:
+        """The error's message without its remedies."""
         return super().__str__()
 
     def __str__(self) -> str:

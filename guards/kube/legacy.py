@@ -20,10 +20,12 @@ from guards.shared.rules import RuleId
 from guards.shared.text import clauses
 
 _BRAKE = re.compile(r"\.? Brake: (?:(.+?) \(release with (?:.+?\)\.|.*$)|.*$)")
+"""The end of a status message that lists the commands which pause the rollout. It may be truncated."""
 _COUNTS = re.compile(
     r"(?P<scope>control-plane|workers|cluster): (?P<available>\d+)/(?P<replicas>\d+) available, "
     r"deleting \d+ \((?P<deleting>.*?)\), notReady \d+ \((?P<down>.*)\)"
 )
+"""A log line such as `workers: 2/3 available, deleting 1 (w-1), notReady 0 (none)`."""
 _UNSEEN = re.compile(r"\s*(?:control-plane|workers|cluster): cannot be seen, not counted as down: (.*) \[G4\]")
 _OUTDATED = re.compile(r"\d+ outdated \(([^()]*)\)")
 _REASON = re.compile(r"(?:\(|, )([a-z0-9.-]+): ([^,()]+)")
@@ -31,7 +33,9 @@ _FINDING = re.compile(r"\s*(.*) \[([\w-]+)\]")
 _EXIT = re.compile(r"exit (\d+): (.*)")
 _MORE = re.compile(r" and \d+ more$")
 _CITED = re.compile(r"(.+?) \[([\w-]+)\](?:; |\.?$)")
+"""One cause with its rule, in a message of the form `CAUSE [RULE]; CAUSE [RULE].`"""
 _ADVICE = re.compile(r"(?i)(next|then|check|or|if|to|unless|repair first)\b|.*\b(kubectl|capi-rollout|argo|talosctl) ")
+"""A clause that gives advice: it starts like an instruction, or contains a command."""
 _WAIVER = re.compile(r"add ([\w-]+/\S+) to preconditions\.waive")
 _PROVISIONING = ("waiting for infrastructure", "no node yet")
 
@@ -107,11 +111,11 @@ def memory(stored: Any) -> Any:
     if "pins" in stored and "pinned" not in stored:
         stored = {**stored, "pinned": stored["pins"]}
     if isinstance(stored.get("waits"), list):
-        stored = {**stored, "waits": [_wait(wait) for wait in stored["waits"]]}
+        stored = {**stored, "waits": [_convert_wait(wait) for wait in stored["waits"]]}
     return stored
 
 
-def _wait(stored: Any) -> Any:
+def _convert_wait(stored: Any) -> Any:
     if not isinstance(stored, dict) or not stored.get("command"):
         return stored
     if stored.get("rule") == "deadlock":  # the CLI lists the current remedies
@@ -127,7 +131,7 @@ def events(lines: Sequence[tuple[datetime | None, str]], began: datetime) -> tup
 
     A line without a time marks a gap.
     """
-    machines = _Machines.of([text for _, text in lines])
+    machines = _Machines.from_log([text for _, text in lines])
     at = began
     history: list[Event] = []
     for time, text in lines:
@@ -158,14 +162,16 @@ class _Machines:
     A part is the control plane, the workers or the whole cluster.
     """
     old: set[str]
+    """The machines that some line lists as outdated or deleting, and that therefore are not successors."""
     provisioned: set[str]
+    """The machines that some line shows waiting for infrastructure or for a Node, and that therefore are new."""
     states: dict[str, dict[str, State]] = field(default_factory=dict)
     available: dict[str, int] = field(default_factory=dict)
     replicas: dict[str, int] = field(default_factory=dict)
     replaced: dict[str, set[str]] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, lines: Sequence[str]) -> "_Machines":
+    def from_log(cls, lines: Sequence[str]) -> "_Machines":
         machines = cls(scopes=set(), rolled=set(), old=set(), provisioned=set())
         for line in lines:
             if counts := _COUNTS.fullmatch(line):

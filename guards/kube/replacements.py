@@ -1,4 +1,14 @@
-"""Parse and serialize the records of unfinished machine replacements in a RolloutPermit's status."""
+"""Parse and serialize the records of unfinished machine replacements in a RolloutPermit's status.
+
+A replacement can outlast the run that began it, so its record is stored in the cluster:
+
+    status.replacements    the open replacements, by name
+    status.roster          each pool's known machines, from which a run sees that one has gone
+    status.clusterUID      the Cluster to which these records belong
+
+Within a record, a *departure* describes a removed machine for the hooks, and the *baseline* lists the workloads that
+ran on its Node before the removal.
+"""
 
 from dataclasses import fields
 from datetime import datetime
@@ -17,13 +27,13 @@ def parse_records(item: Object) -> Records:
     entries = mapping(item, "status", "replacements")
     roster = mapping(item, "status", "roster")
     return Records(
-        replacements=tuple(_replacement(item, name, mapping(entries, name)) for name in entries),
+        replacements=tuple(_parse_replacement(item, name, mapping(entries, name)) for name in entries),
         roster={pool: frozenset(text(roster, pool).split()) for pool in roster},
         cluster_uid=text(item, "status", "clusterUID"),
     )
 
 
-def _replacement(item: Object, name: str, entry: Object) -> Replacement:
+def _parse_replacement(item: Object, name: str, entry: Object) -> Replacement:
     opened_at = instant(entry, "openedAt")
     cause = text(entry, "cause")
     if opened_at is None:
@@ -43,27 +53,27 @@ def _replacement(item: Object, name: str, entry: Object) -> Replacement:
         was_ready=flag(entry, "wasReady"),
         node_changed_at=instant(entry, "nodeChangedAt"),
         available_at=instant(entry, "availableAt"),
-        permitted=_departure(permitted) if permitted else None,
-        pending=tuple(map(_departure, items(entry, "pending"))),
-        baseline=_baseline(mapping(entry, "baseline"), opened_at),
+        permitted=_parse_departure(permitted) if permitted else None,
+        pending=tuple(map(_parse_departure, items(entry, "pending"))),
+        baseline=_parse_baseline(mapping(entry, "baseline"), opened_at),
         checked=flag(entry, "checked"),
         waiting_for=text(entry, "waitingFor"),
     )
 
 
-def _baseline(entry: Object, opened_at: datetime) -> Baseline | None:
+def _parse_baseline(entry: Object, opened_at: datetime) -> Baseline | None:
     if not entry:
         return None
     return Baseline(
         node=required(entry, "node"),
         hostname=text(entry, "hostname"),
         read_at=instant(entry, "readAt") or opened_at,
-        workloads=tuple(map(_workload, items(entry, "workloads"))),
+        workloads=tuple(map(_parse_workload, items(entry, "workloads"))),
         omitted=whole(entry, "omitted") or 0,
     )
 
 
-def _workload(entry: Object) -> Workload:
+def _parse_workload(entry: Object) -> Workload:
     return Workload(
         kind=required(entry, "kind"),
         namespace=required(entry, "namespace"),
@@ -77,7 +87,7 @@ def _workload(entry: Object) -> Workload:
     )
 
 
-def _departure(entry: Object) -> Departure:
+def _parse_departure(entry: Object) -> Departure:
     prepared = mapping(entry, "prepared")
     return Departure(
         machine=required(entry, "machine"),
@@ -94,13 +104,13 @@ def record_fields(records: Records) -> Object:
     Replacements are stored in a map, so that a merge patch can remove one.
     """
     return {
-        "replacements": {record.name: _entry(record) for record in records.replacements},
+        "replacements": {record.name: _serialize(record) for record in records.replacements},
         "roster": {str(pool): " ".join(sorted(machines)) for pool, machines in records.roster.items()},
         "clusterUID": records.cluster_uid,
     }
 
 
-def _entry(record: Replacement | Departure | Baseline | Workload) -> Object:
+def _serialize(record: Replacement | Departure | Baseline | Workload) -> Object:
     values = {to_camel(field.name): getattr(record, field.name) for field in fields(record)}
     if isinstance(record, Replacement):
         del values["name"]  # it is the key of the entry
@@ -111,7 +121,7 @@ def _to_json(value: object) -> object:
     if isinstance(value, tuple):
         return list(map(_to_json, value))
     if isinstance(value, Departure | Baseline | Workload):
-        return _entry(value)
+        return _serialize(value)
     if isinstance(value, datetime):
         return timestamp(value)
     if isinstance(value, str):

@@ -25,8 +25,9 @@ from guards.library import recorded, settings
 from guards.library.results import GuardError
 from guards.library.sources import ReadOnly, Recording
 from guards.parameters import Scope
+from guards.shared.cli_hints import in_python_terms
 from guards.shared.naming import ARGO_NAMESPACE, GUARDS, WORKFLOW_TEMPLATE
-from guards.shared.text import described, in_python_terms
+from guards.shared.text import described
 
 Opener = Callable[[], AbstractContextManager[tuple[ManagementCluster, Clock]]]
 """A function that opens a management cluster and its clock for one call."""
@@ -127,12 +128,12 @@ class Cluster:
         with public_errors():
             recording = Recording(recorded.objects_in(objects), recorded_at)
         with public_errors(), recording.opened():
-            namespace, name = recorded.the_cluster(recording, cluster)
+            namespace, name = recorded.find_cluster(recording, cluster)
             recorded.require_complete(recording, namespace, name)
-            values = settings.inferred(recording, namespace, name)
+            values = settings.infer_from_objects(recording, namespace, name)
             for template in recording.all(WORKFLOW_TEMPLATE_KIND):
                 if text(template, "metadata", "name") == WORKFLOW_TEMPLATE:
-                    values = settings.of_template(recording, template, namespace, name)
+                    values = settings.read_from_template(recording, template, namespace, name)
         return cls(recording.opened, values)
 
     def machines(self) -> tuple[Machine, ...]:
@@ -152,8 +153,8 @@ def _live_settings(api: ManagementCluster, cluster: str, workflow_namespace: str
     template = settings.installed_template(api, workflow_namespace)
     namespace = namespace or settings.namespace_of(name, template)
     if template:
-        return settings.of_template(api, template, namespace, name)
-    values = settings.inferred(api, namespace, name)
+        return settings.read_from_template(api, template, namespace, name)
+    values = settings.infer_from_objects(api, namespace, name)
     settings.require_not_installed(api, workflow_namespace, values)
     return values
 

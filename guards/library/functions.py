@@ -92,11 +92,11 @@ def wait_until_settled(
     Raises:
         GuardError: An argument is invalid, or the cluster cannot be read. An unreachable server is tried until the end.
     """
-    limit = _duration(timeout)
+    limit = _parse_timeout(timeout)
     with _open_reader(cluster, {"scope": scope}) as reader:
         if isinstance(reader.clock, Recording):
             limit = timedelta(0)
-        result = _wait(reader, limit)
+        result = _poll_until_settled(reader, limit)
     return public_result(result, _not_checked(reader.observer.parameters))
 
 
@@ -133,25 +133,25 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
     with public_errors(), cluster._open() as (api, clock):
         parameters = read_parameters(cluster._values | overrides)
         prober = None
-        if Probe.REFERENCES in _probes(parameters):
+        if Probe.REFERENCES in _enabled_probes(parameters):
             prober = Prober(api, parameters, [Probe.REFERENCES])
         yield _Reader(Observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
 
 
-def _probes(parameters: Parameters) -> list[Probe]:
+def _enabled_probes(parameters: Parameters) -> list[Probe]:
     return list(parse_probes(parameters.preconditions)) if parameters.enforce else []
 
 
 def _not_checked(parameters: Parameters) -> tuple[str, ...]:
-    """Return what needs Secrets, the network or the right to write, which a reader does not have."""
+    """Return the names of what only a run can evaluate, because it needs Secrets, the network or the right to write."""
     if not parameters.enforce:
         return ()
     checks = [f"check {check.name}" for check in decode(parameters.checks)]
-    probes = [f"precondition {probe}" for probe in _probes(parameters) if probe is not Probe.REFERENCES]
+    probes = [f"precondition {probe}" for probe in _enabled_probes(parameters) if probe is not Probe.REFERENCES]
     return ("admission policy", "heartbeats", *dict.fromkeys(checks), *probes)
 
 
-def _wait(reader: _Reader, limit: timedelta) -> verdict.Result:
+def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
     began = reader.clock.now()
     while True:
         is_last = reader.clock.now() - began >= limit
@@ -172,7 +172,7 @@ def _wait(reader: _Reader, limit: timedelta) -> verdict.Result:
         reader.clock.wait(max(timedelta(0), min(POLL_EVERY, left)).total_seconds())
 
 
-def _duration(timeout: object) -> timedelta:
+def _parse_timeout(timeout: object) -> timedelta:
     try:
         if isinstance(timeout, str):
             return parse_duration(timeout)

@@ -12,7 +12,7 @@ from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.text import described
 
 RECORD = "kubectl get cluster-api -n NAMESPACE -o json"
-"""Cluster API and its providers put their kinds into the category `cluster-api`."""
+"""The command that records a cluster. Cluster API and its providers put their kinds in the category `cluster-api`."""
 
 
 def objects_in(value: object) -> list[Object]:
@@ -31,7 +31,7 @@ def objects_in(value: object) -> list[Object]:
     raise GuardError(f"seen {described(value)}, expected Kubernetes objects. Next: pass json.loads() of `{RECORD}`")
 
 
-def the_cluster(recording: Recording, wanted: str | None) -> tuple[str, str]:
+def find_cluster(recording: Recording, wanted: str | None) -> tuple[str, str]:
     """Return the namespace and the name of the one recorded Cluster that matches NAME or NAMESPACE/NAME."""
     names = {}
     for cluster in recording.all(CLUSTER):

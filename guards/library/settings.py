@@ -1,4 +1,9 @@
-"""Find the settings with which a run would judge a cluster."""
+"""Find the settings with which a run would judge a cluster.
+
+The public guards must reach the same verdict as a run, so they read the run parameters from the installed
+WorkflowTemplate. If the orchestrator is not installed, they use the defaults, and infer the mode and the control-plane
+provider from the cluster's objects.
+"""
 
 from collections.abc import Mapping
 from contextlib import suppress
@@ -43,7 +48,7 @@ def namespace_of(name: str, template: Object | None) -> str:
     return namespaces[0] if namespaces else "default"
 
 
-def of_template(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
+def read_from_template(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
     """Return the parameters that a run of the installed WorkflowTemplate would have."""
     config_maps = config_maps_in(api, text(template, "metadata", "namespace"))
     values = applied_values(template, namespace, name, config_maps)
@@ -51,7 +56,7 @@ def of_template(api: ManagementCluster, template: Object, namespace: str, name: 
     return {knob.name: values[knob.name] for knob in KNOBS if knob.name in values and knob.name != "siteValues"}
 
 
-def inferred(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
+def infer_from_objects(api: ManagementCluster, namespace: str, name: str) -> dict[str, str]:
     """Return the default parameters, with the mode and the control-plane provider that the objects show."""
     values = {"clusterName": name, "clusterNamespace": namespace}
     read_parameters(values)  # validates the names before a request uses them

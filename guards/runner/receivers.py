@@ -17,7 +17,8 @@ from guards.core.rollout.messages.notifications import Event, Message
 from guards.parameters import Notify
 from guards.shared import sentences
 from guards.shared.remedies import as_json
-from guards.shared.text import cut, split_login
+from guards.shared.text import cut
+from guards.shared.urls import split_login
 
 NTFY_LIMIT = 4_095
 """ntfy's message limit in bytes. A longer message arrives as a file, or is rejected if attachments are disabled."""

@@ -1,4 +1,9 @@
-"""The run parameter `canary`: a JSON object that gives each pool's soak time and when to wait for approval."""
+"""The run parameter `canary`: a JSON object that gives each pool's soak time and when to wait for approval.
+
+The key `""` holds the defaults. In this example, the pool `gpu` soaks longer, and waits after its first machine:
+
+    {"": {"soak": "5m"}, "workers/gpu": {"soak": "1h", "afterFirstMachine": true}}
+"""
 
 from datetime import timedelta
 from functools import cache

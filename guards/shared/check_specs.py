@@ -75,9 +75,10 @@ class LinstorCheck:
 
 
 MISSING_VOLUME = "storage-setup/linstor/missing/"
-"""The start of the waivers that set `may_be_missing`.
+"""The prefix of the entries in `preconditions.waive` that set `LinstorCheck.may_be_missing`.
 
-No wider waiver does. Whoever gives up single replicas relies on the check to pause the rollout after each loss.
+A wider waiver, such as `storage-setup`, does not set that field. A user who accepts the loss of volumes with a single
+replica still relies on the check to pause the rollout after each loss.
 """
 
 
@@ -85,6 +86,7 @@ No wider waiver does. Whoever gives up single replicas relies on the check to pa
 class Check:
     name: str
     stable_seconds: int
+    """How long the check must pass without interruption (`stableFor`)."""
     source: ObjectCheck | PrometheusCheck | LinstorCheck
     pool: str = ""
     """The pool to which the check applies: `control-plane` or `workers/NAME`. Empty if it applies to all pools."""
@@ -128,12 +130,12 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def decode(text: str) -> tuple[Check, ...]:
     """Parse the JSON that `encode` produces. Raise ValueError if it is invalid."""
     try:
-        return tuple(_check(**row) for row in json.loads(text or "[]"))
+        return tuple(_decode_check(**row) for row in json.loads(text or "[]"))
     except (TypeError, ValueError) as error:
         raise ValueError(f"not the checks that this release exports ({error})") from error
 
 
-def _source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | LinstorCheck:
+def _decode_source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | LinstorCheck:
     if "query" in fields:
         return PrometheusCheck(**fields)
     if "linstor_namespace" in fields:
@@ -141,8 +143,8 @@ def _source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | LinstorCh
     return ObjectCheck(**fields)
 
 
-def _check(source: dict[str, Any], **rest: Any) -> Check:
-    check = Check(source=_source(source), **rest)
+def _decode_check(source: dict[str, Any], **rest: Any) -> Check:
+    check = Check(source=_decode_source(source), **rest)
     for part in (check, check.source):
         for name, expected in get_type_hints(type(part)).items():
             if not isinstance(getattr(part, name), expected):

@@ -1,4 +1,6 @@
-"""Build the CLI commands that messages and exported manifests suggest."""
+"""Build the CLI commands that messages suggest, and reword such suggestions for users of the Python API."""
+
+import re
 
 PROGRAM = "capi-rollout"
 """The name of the installed CLI, as used in suggested commands.
@@ -19,3 +21,12 @@ def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
         words.append(f"--cluster-namespace {namespace}")
     words += flags
     return " ".join(word for word in words if word)
+
+
+def in_python_terms(message: str) -> str:
+    """Return an error message with the Python API's argument names in place of the CLI's flags."""
+    # `pass --context NAME` becomes `pass context`. A flag within a suggested kubectl command stays as it is.
+    message = re.sub(r"(^|pass |check )--(context|kubeconfig)( NAME| FILE)?", r"\1\2", message)
+    message = re.sub(r"pass -n$", "pass namespace", message)
+    # `clusterName (--cluster-name): is required` becomes `clusterName: is required`.
+    return re.sub(r" \(--[a-z-]+\):", ":", message)

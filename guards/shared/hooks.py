@@ -1,4 +1,12 @@
-"""Hook definitions shared by the steps and the WorkflowTemplate: the phases, the run parameter and the hook inputs."""
+"""Hook definitions shared by the steps and the WorkflowTemplate: the phases, the run parameter and the hook inputs.
+
+A pod cannot start an Argo template. To run hooks, it therefore outputs a *call*, which Argo passes to the template of
+the phase. A call names the hooks to run, each with its input values. It is base64 of JSON such as:
+
+    {"smoke-test": {"cluster": "homelab", "machine": "cp-1", ...}}
+
+A *storage step* is a built-in hook, which an entry of `storage` in `rollout.yaml` adds.
+"""
 
 import base64
 import json
@@ -9,6 +17,7 @@ from functools import cache
 from pydantic import TypeAdapter
 
 PREFIX = "hook-"
+"""The prefix of the name of each hook's Argo template."""
 
 
 class Phase(StrEnum):
@@ -47,18 +56,18 @@ VALUES = {
 }
 """The inputs that a hook may declare. Each is text, and empty where it does not apply or is unknown."""
 DRY_RUN = "dry_run"
-"""The further value of a hook with `drill: true`: `true` in a drill, and empty in a run.
+"""An extra input of a hook with `drill: true`: `true` in a drill, and empty in a run.
 
 It is not in VALUES, because other hooks may have a parameter or a `with` key of this name.
 """
 ENTRY = "storage_entry"
-"""A further value of a storage step: its entry of `storage`."""
+"""An extra input of a storage step: its entry of `storage`."""
 GONE_AT = "gone_at"
-"""A further value of a storage step: when the Machine was seen gone."""
+"""An extra input of a storage step: when the Machine was seen gone."""
 SKIP = "skip_command"
-"""A further value of a storage step: the command that skips it."""
+"""An extra input of a storage step: the command that skips it."""
 OTHERS = "other_records"
-"""A further value of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
+"""An extra input of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
 
 CALL = "call"
 """The name of the Argo parameter that carries the input values of all hooks in one phase, such as `beforeMachine`.
@@ -102,7 +111,7 @@ def hooks_of(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
 def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mapping[str, str]] | None = None) -> str:
     """Encode the hooks' input values as base64 JSON, so that Argo cannot mistake a value for a `{{…}}` template tag.
 
-    `more` has further values for some hooks, by name.
+    `calls` has the inputs listed in VALUES, and `more` any extra inputs. Both are keyed by hook name.
     """
     if not calls:
         return ""
@@ -116,6 +125,7 @@ def encode_call(calls: Mapping[str, Mapping[str, str]], more: Mapping[str, Mappi
 
 
 def decode_call(call: str) -> dict[str, dict[str, str]]:
+    """Return each hook's input values from a result of `encode_call`. Empty for any other text."""
     try:
         return _CALLS.validate_json(base64.b64decode(call))
     except ValueError:
@@ -128,7 +138,7 @@ def names_in_call(call: str) -> tuple[str, ...]:
 
 
 def values_in_call(call: str) -> dict[str, str]:
-    """Return the first hook's values in a result of `encode_call`, for those that all share, such as `run`."""
+    """Return the input values of a call's first hook. Use it only for values that all hooks share, such as `run`."""
     return next(iter(decode_call(call).values()), {})
 
 

@@ -11,10 +11,12 @@ WIDTH = 200
 IN_A_MESSAGE = 400
 """The most characters of a log in a status message."""
 
-_OF_ARGO = re.compile(r'^time=.* argo=true\b|^\{.*"argo":true|^Error: exit status \d+$')
+_EXECUTOR_LINE = re.compile(r'^time=.* argo=true\b|^\{.*"argo":true|^Error: exit status \d+$')
 """The lines that Argo's executor adds to the container's log."""
 _ESCAPE_SEQUENCE = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
-_WITH_A_LOG = re.compile(r"([^\n]*?\(exit code \d+\)): (.*\n.*)", re.DOTALL)
+"""An ANSI control sequence, such as a change of color."""
+_MESSAGE_WITH_LOG = re.compile(r"([^\n]*?\(exit code \d+\)): (.*\n.*)", re.DOTALL)
+"""Splits Argo's message `main: Error (exit code 1): LOG` into the status and the log."""
 
 
 def last_lines(log: str) -> tuple[str, ...]:
@@ -22,7 +24,7 @@ def last_lines(log: str) -> tuple[str, ...]:
     lines = []
     for raw_line in re.split(r"[\r\n]", log):
         line = printable(_ESCAPE_SEQUENCE.sub("", raw_line), WIDTH).rstrip()
-        if line and not _OF_ARGO.search(line):
+        if line and not _EXECUTOR_LINE.search(line):
             lines.append(line)
     return tuple(lines[-LINES:])
 
@@ -32,9 +34,10 @@ def one_line(message: str) -> str:
 
     `{{` becomes `{ {`, because the text reaches output parameters, where Argo could take it for a template tag.
     """
-    if match := _WITH_A_LOG.match(message):
-        log = " | ".join(line.strip() for line in last_lines(match[2]))
+    if match := _MESSAGE_WITH_LOG.match(message):
+        status, full_log = match.groups()
+        log = " | ".join(line.strip() for line in last_lines(full_log))
         if len(log) > IN_A_MESSAGE:
             log = "…" + log[1 - IN_A_MESSAGE :]  # the cause is usually printed last
-        message = f"{match[1]}: {log}" if log else match[1]
+        message = f"{status}: {log}" if log else status
     return re.sub(r"\{(?=\{)", "{ ", printable(message, len(message)))

@@ -45,7 +45,10 @@ TALOS_FOLDER = "/var/run/capi-rollout/talos"
 """The folder with the Talos credentials for remediation: one file per cluster, named by `talosconfig_key`."""
 
 HOSTS_FOLDER = "/var/run/capi-rollout/hosts"
-"""The folder with the same credentials for `hosts.rebootFreed`. One in TALOS_FOLDER would also enable remediation."""
+"""The folder with the Talos credentials for `hosts.rebootFreed`.
+
+It is separate because a credential in TALOS_FOLDER would also enable remediation.
+"""
 
 TALOSCTL_FOLDER = "/var/run/capi-rollout/talosctl"
 TALOSCTL = f"{TALOSCTL_FOLDER}/talosctl"
@@ -71,9 +74,9 @@ MARK = "capi-rollout/"
 SUBMITTED_BY = f"{MARK}submitted-by"
 """The Workflow annotation that records who submitted the run."""
 BY_A_WORKFLOW = "workflow/"
-"""The start of its value for a step of a user's Workflow, whose name follows."""
+"""The prefix of SUBMITTED_BY if a step of a user's Workflow has submitted the run. That Workflow's name follows."""
 BY_THE_BACKSTOP = "cronworkflow/capi-rollout-backstop"
-"""Its value for a run that the backstop has decided on."""
+"""The value of SUBMITTED_BY if the backstop has decided to start the run."""
 STOP_AFTER_MACHINE = f"{MARK}stop-after-machine"
 """The Workflow annotation that makes a run finish the current machine, and take no other.
 

@@ -1,4 +1,11 @@
-"""The names of the preconditions, and the run parameters `preconditions` and `waive`."""
+"""The names of the preconditions, and the run parameters `preconditions` and `waive`.
+
+A *probe* reads the facts that a group of preconditions needs. `preconditions` lists the enabled probes, each with the
+name of a Secret if it uses one, as in `references,disruptionBudgets=SECRET`.
+
+A *waiver* lets a rollout continue although a precondition is not met. It is written as `RULE` for all objects, or as
+`RULE/NAME`, where NAME may contain `*`.
+"""
 
 import re
 from collections.abc import Iterable
@@ -32,7 +39,7 @@ PER_MACHINE: dict[Probe, tuple[RuleId, ...]] = {
     Probe.LOCAL_VOLUMES: ("local-volume", "unguarded-volume"),
     Probe.STORAGE: ("last-copy", "storage-setup"),
 }
-"""The probes whose outcomes hold a rollout only at a machine that may have the data, each with its rules."""
+"""The probes that protect data, each with its rules. They hold only the machines on which the data may be stored."""
 PER_MACHINE_RULES = tuple(chain.from_iterable(PER_MACHINE.values()))
 WORKLOADS = "workloads"
 """The entry of the run parameter for `preconditions.workloads`. It is no probe, as it is read in the background."""

@@ -1,4 +1,12 @@
-"""Advice as data: what an operator can do about a finding, and what that can lose."""
+"""Advice as data: what an operator can do about a finding, and what that can lose.
+
+A finding states why a run waits or has failed. Each of its remedies is one way out: an instruction, usually with a
+command, and any steps that must come first. Operators tend to try the first remedy, so `by_loss` lists the safest
+first.
+
+There is one exception. If the operator has already reverted a bad change in git, the run that finishes this revert is
+what they are looking for, so it is listed first even if it is riskier.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -95,6 +103,7 @@ def safe(text: str, command: str = "", *first: Step) -> Remedy:
 
 
 def inspection(text: str, command: str) -> Remedy:
+    """Return a remedy whose command only reads, such as one that shows a log."""
     return Remedy(text, command, Risk.NOTHING, purpose=Purpose.INSPECT)
 
 
@@ -115,7 +124,7 @@ def several(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) 
 
 
 def in_workload_cluster(remedy: Remedy) -> Remedy:
-    """Return the remedy with the cluster that it is for. All other commands are for the management cluster."""
+    """Prefix the first instruction with "in the workload cluster". Other remedies are for the management cluster."""
     if remedy.first:
         first, *others = remedy.first
         return replace(remedy, first=(replace(first, text=f"in the workload cluster, {first.text}"), *others))
@@ -123,7 +132,7 @@ def in_workload_cluster(remedy: Remedy) -> Remedy:
 
 
 def without_the_lead(remedy: Remedy) -> Remedy:
-    """Return the remedy so that only its loss decides its place."""
+    """Return the remedy without the mark of finishing a revert, so that `by_loss` does not move it to the top."""
     return replace(remedy, purpose=Purpose.RUN) if remedy.finishes_a_revert else remedy
 
 

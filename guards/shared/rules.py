@@ -1,4 +1,8 @@
-"""Every rule that a message can name, and its traits. Each needs an entry in ci/reference/tags.yaml."""
+"""Every rule that a message can name, and its traits. Each needs an entry in ci/reference/tags.yaml.
+
+A message ends with the ID of its rule, as in `[quorum]`. The rules themselves are implemented elsewhere. This table
+only says how a run and the commands treat their findings: for example, whether the run ends, or an alert fires.
+"""
 
 from dataclasses import dataclass
 from typing import Annotated, Literal

@@ -2,6 +2,10 @@
 
 A `limit` is in bytes. To meet it, causes are shortened and whole remedies are left out, because half a command is a
 different command.
+
+A finding with two remedies reads like this:
+
+    SUBJECT: CAUSE; next: INSTRUCTION: COMMAND; or as a last resort, INSTRUCTION: COMMAND [RULE]
 """
 
 import sys
@@ -36,7 +40,10 @@ def advised(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> s
 
 
 def with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
-    """Return the cause and how to correct a file, for an output that has a next command of its own."""
+    """Return the cause and the instructions of its remedies, without `next:` and without commands.
+
+    This is for a mistake in a file, where the caller prints its own next command.
+    """
     return f"{cause}; {', or '.join(remedy.text for remedy in by_loss(remedies))}"
 
 
@@ -69,7 +76,10 @@ def success(summaries: Iterable[str]) -> str:
 
 
 def referring(cause: Cause) -> tuple[str, tuple[str, ...]]:
-    """Return a finding as a text that can be wrapped, and the commands that it refers to, for lines of their own."""
+    """Return a finding's text and, separately, its commands. The text refers to them as in `command 2 below`.
+
+    The caller can then wrap the text, and print each command on one line so that it can be copied.
+    """
     all_commands = chain.from_iterable(remedy.commands for remedy in by_loss(cause.remedies))
     commands = tuple(dict.fromkeys(all_commands))
 
@@ -87,7 +97,10 @@ def instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
 
 
 def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:
-    """Yield the remedies of several findings by loss, each with the words that relate it to the one before."""
+    """Yield the remedies in the order of `by_loss`, each after its connecting words, such as `or ` or `then `.
+
+    Each of the `groups` holds the remedies of one finding, which are alternatives to each other.
+    """
     before: Remedy | None = None
     for remedy in by_loss(chain.from_iterable(groups)):
         if before is None:
@@ -110,7 +123,10 @@ def introduced(groups: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy
 
 
 def finishing(remedy: Remedy) -> str:
-    """Return the words that introduce a remedy which finishes a revert. Its place does not warn, so these must."""
+    """Return the words that introduce a remedy which finishes a revert.
+
+    Such a remedy is listed first, where a reader expects the safest one, so the words state its risk.
+    """
     return f"to finish the revert, which {'can lose data' if remedy.is_last_resort else 'skips a safeguard'}"
 
 
@@ -127,6 +143,7 @@ def brake(commands: Sequence[str], limit: int = UNLIMITED) -> str:
 
 
 def _fit(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
+    """Join the cause and the remedies within `limit` bytes. Drop remedies from the end, and then shorten the cause."""
     parts = list(_advice(groups, str))
     room = limit - min(_size(cause), limit // 3)  # a third is reserved for the cause
     if _size("".join(parts)) > room:
@@ -139,6 +156,7 @@ def _fit(cause: str, groups: Sequence[Sequence[Remedy]], limit: int) -> str:
 
 
 def _advice(groups: Sequence[Sequence[Remedy]], show: Callable[[str], str]) -> Iterator[str]:
+    """Yield the text of each remedy. `show` returns what to print for a command."""
     for words, remedy in introduced(groups):
         steps = []
         for text, commands in instructions(remedy):

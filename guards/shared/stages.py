@@ -1,4 +1,9 @@
-"""Names that the pods' code and the WorkflowTemplate share for rounds."""
+"""Names that the pods' code and the WorkflowTemplate share for rounds.
+
+A *round* is the group of Argo steps that stands for the replacement of one machine, and runs its hooks. The supervising
+step writes the current round and its `Stage` to the Lease. The round's pods read the Lease, and pass on what they find
+as output parameters, from which Argo starts the next steps.
+"""
 
 import re
 from enum import StrEnum
@@ -37,15 +42,15 @@ SEPARATOR = ";"
 NO_ROUND = "none"
 
 MACHINE_WEIGHT = 1000
-"""What a machine counts in a Workflow's progress, where a finished pod counts 1."""
+"""The units that one machine adds to Argo's progress column. It dwarfs the one unit that each finished pod adds."""
 CONCLUDE = "conclude"
 """The name of the Workflow step that revokes all permits and computes the input of the `afterRollout` hooks."""
 NOT_TERMINATED = "not-terminated"
 """The name of the entrypoint's last step."""
 ENDING = "ending"
-"""The name of that step's template if there are `afterRollout` hooks."""
+"""The name of the template of the step NOT_TERMINATED, if there are `afterRollout` hooks."""
 HOOKS_ENDED = "hooks-not-terminated"
-"""The name of the step in that template which fails if the run was shut down during those hooks."""
+"""The name of the step in ENDING that fails if the run was shut down during the `afterRollout` hooks."""
 REFERENCED = "referenced"
 """The name of the Argo step that runs a hook defined by `templateRef`."""
 

@@ -1,4 +1,10 @@
-"""The entries of `storage` in `rollout.yaml`, as the steps receive them."""
+"""The entries of `storage` in `rollout.yaml`, as the steps receive them.
+
+An entry names a storage system of the workload cluster, such as Rook, whose data a rollout must protect. It expands
+into health checks and into built-in hooks, the *storage steps*. The run parameter `storage` holds the entries as JSON:
+
+    [{"kind": "rook", "disks": "wiped", "namespace": "rook-ceph", "grace_seconds": 300}]
+"""
 
 import hashlib
 from collections.abc import Iterable, Mapping
@@ -51,9 +57,10 @@ class Entry:
 
     @property
     def name(self) -> str:
-        """The name of its hooks, and the prefix of its checks.
+        """The name of the entry's hooks, and the prefix of its checks. A hash shortens it to 40 characters.
 
-        It depends on neither `disks` nor the grace period, so a record outlives a correction of those.
+        A hook's result is stored under this name. It includes neither `disks` nor the grace period, so the result is
+        still found if the user corrects those settings during a replacement.
         """
         name = f"storage-{self.kind}"
         if self.namespace in ("", NAMESPACES[self.kind]):

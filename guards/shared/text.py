@@ -1,44 +1,56 @@
-"""Sanitizing and truncation of external text (names, conditions, responses) for terminals, logs and the Argo UI."""
+"""Fit text from elsewhere into a message.
 
-import base64
+Messages quote names, conditions, responses and the user's own input. Such text can have any length, and can contain
+control characters, whereas a terminal needs short lines, and the Lease and Argo's outputs have size limits. The
+functions here shorten it, split it into lines, or word it for an error message.
+"""
+
 import difflib
 import re
 from collections.abc import Iterable
-from urllib.parse import unquote, urlsplit
 
-_CLAUSE_TOKEN = re.compile(r"""(?<!\w)'[^']*'|"[^"]*"|[()]|; |\. (?=[A-Z])""")
-"""A whole quotation, so that its content is skipped, or a parenthesis, or the end of a clause."""
+_ELLIPSIS = "…"
+_LONGEST_REPR = 80
+"""The maximum number of characters of a value that an error message quotes."""
+_BYTES_AROUND_A_COMMAND = 3
+"""Commands are stored in a JSON list, which adds two quotation marks and a comma to each."""
+
+_CLAUSE_TOKEN = re.compile(
+    r"""
+      (?<!\w)'[^']*'    # a quotation in single quotes; an apostrophe within a word does not start one
+    | "[^"]*"           # a quotation in double quotes
+    | [()]
+    | ;[ ]              # the end of a clause
+    | \.[ ](?=[A-Z])    # the end of a sentence
+    """,
+    re.VERBOSE,
+)
+"""The tokens that `clauses` looks at. A quotation is a single token, so the punctuation inside it is skipped."""
 
 
 def printable(text: str, limit: int) -> str:
     """Return the text as one line of at most `limit` characters, with unprintable characters replaced by spaces."""
     plain = "".join(char if char.isprintable() else " " for char in text)
-    return plain if len(plain) <= limit else plain[: limit - 1] + "…"
-
-
-def described(value: object) -> str:
-    """Return a wrong argument for an error message: its `repr` if that is short, or else its type."""
-    text = repr(value)
-    return text if len(text) <= 80 else f"a {type(value).__name__}"
-
-
-def in_python_terms(message: str) -> str:
-    """Return an error message with the Python API's argument names in place of the CLI's flags."""
-    message = re.sub(r"(^|pass |check )--(context|kubeconfig)( NAME| FILE)?", r"\1\2", message)
-    message = re.sub(r"pass -n$", "pass namespace", message)
-    return re.sub(r" \(--[a-z-]+\):", ":", message)
-
-
-def did_you_mean(name: str, known: Iterable[str], similarity: float = 0.6) -> str:
-    """Return `, did you mean X?` for the closest known name, or "" if none is close."""
-    near = difflib.get_close_matches(name, list(known), 1, similarity)
-    return f", did you mean {near[0]}?" if near else ""
+    return plain if len(plain) <= limit else plain[: limit - 1] + _ELLIPSIS
 
 
 def cut(text: str, limit: int) -> str:
     """Truncate the text to at most `limit` bytes of UTF-8."""
     raw = text.encode()
-    return text if len(raw) <= limit else raw[: limit - 3].decode(errors="ignore") + "…"
+    if len(raw) <= limit:
+        return text
+    room = limit - len(_ELLIPSIS.encode())
+    return raw[:room].decode(errors="ignore") + _ELLIPSIS  # drops a character that was cut in half
+
+
+def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
+    """Return the commands if they fit into `limit` bytes together, and otherwise none.
+
+    A failed run offers the commands that pause the rollout. An operator who ran only some of them would believe that
+    the rollout is paused, while a part of it continues.
+    """
+    size = sum(len(command.encode()) + _BYTES_AROUND_A_COMMAND for command in commands)
+    return commands if size <= limit else ()
 
 
 def clauses(text: str) -> list[str]:
@@ -58,20 +70,16 @@ def clauses(text: str) -> list[str]:
     return [part for part in parts if part]
 
 
-def all_or_none(commands: tuple[str, ...], limit: int) -> tuple[str, ...]:
-    """Return the commands if all fit into `limit` bytes, else none. A subset would pause only part of the rollout."""
-    return commands if sum(len(command.encode()) + 3 for command in commands) <= limit else ()
+def described(value: object) -> str:
+    """Return a wrong argument for an error message: its `repr` if that is short, or else its type."""
+    text = repr(value)
+    return text if len(text) <= _LONGEST_REPR else f"a {type(value).__name__}"
 
 
-def split_login(url: str) -> tuple[str, str | None]:
-    """Return the URL without its `user:password@` part, and that login as a Basic authorization header value.
+def did_you_mean(name: str, known: Iterable[str], similarity: float = 0.6) -> str:
+    """Return `, did you mean X?` for the closest known name, or "" if none is close.
 
-    The second value is None if the URL has no login.
+    `similarity` is the lowest score that counts as close, from 0 (any name) to 1 (only the same name).
     """
-    parts = urlsplit(url)
-    _, at, host = parts.netloc.rpartition("@")
-    bare_url = parts._replace(netloc=host).geturl()
-    if not at:
-        return bare_url, None
-    login = f"{unquote(parts.username or '')}:{unquote(parts.password or '')}"
-    return bare_url, f"Basic {base64.b64encode(login.encode()).decode()}"
+    near = difflib.get_close_matches(name, list(known), n=1, cutoff=similarity)
+    return f", did you mean {near[0]}?" if near else ""

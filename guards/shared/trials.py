@@ -1,6 +1,8 @@
 """Names that the pods' code and the WorkflowTemplates share for trials.
 
-A trial is a hook's real pod with the command replaced. A drill calls the hook instead, if it has opted in.
+A hook whose pod cannot start, for example because a Secret is missing, would fail in the middle of a rollout. A *trial*
+finds that out beforehand: it starts the hook's real pod, with a harmless command in place of the hook's own. In a
+drill, a hook that sets `drill: true` is really called instead.
 """
 
 from collections.abc import Iterable
@@ -16,19 +18,19 @@ DRILL = "drill"
 TRIALS = "trials"
 """The Argo template that runs TRY and VERDICT in parallel."""
 TRY = "try"
-"""The Argo template that has the trials."""
+"""The Argo template that has one task for each trial."""
 VERDICT = "verdict"
-"""The Argo template of the pod that judges them."""
+"""The Argo template of the pod that waits for the trials, and reports their results."""
 ROWS = "rows"
-"""The output parameter that holds a step's rows, as JSON."""
+"""The output parameter that holds a step's rows of the result table, as JSON."""
 SIDECAR = "talosctl"
 """The name of the trial of the talosctl sidecar."""
 LABEL = "capi-rollout/trial"
 """The pod label whose value is the trial's name."""
 NODES = "nodes"
-"""A further value in a drill: the Nodes that a storage step lists."""
+"""An extra input of a storage step in a drill: the names of the Nodes, separated by commas."""
 PREPARED_BY = "prepared_by"
-"""A further value in a drill: the trial whose result becomes `prepared`."""
+"""An extra input in a drill: the name of the `beforeMachine` trial whose result the hook receives as `prepared`."""
 
 
 class Method(StrEnum):
@@ -53,7 +55,7 @@ class Method(StrEnum):
 @dataclass(frozen=True, slots=True)
 class Trial:
     name: str
-    """The name of its task, and its key in a call."""
+    """The name of the trial's Argo task, and its key in the input of `hooks.encode_call`."""
     title: str
     method: Method
     seconds: int

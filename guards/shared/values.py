@@ -5,6 +5,9 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Literal
 
+_BOOT_TIME_TOLERANCE = 5
+"""The seconds by which two reports of the same boot time may differ, because the host adjusts its clock."""
+
 
 class Ready(StrEnum):
     """A Machine's v1beta2 condition Ready. A missing condition reads as UNKNOWN, never as TRUE."""
@@ -60,8 +63,8 @@ class Installation:
         return self.uuid.lower() == server.lower()
 
     def booted_with(self, boot_time: int) -> bool:
-        """Return whether this is the boot that reported `boot_time`, which moves a little as the clock is adjusted."""
-        return abs(self.boot_time - boot_time) <= 5
+        """Return whether an earlier response with this `boot_time` came from the same boot."""
+        return abs(self.boot_time - boot_time) <= _BOOT_TIME_TOLERANCE
 
 
 DeletionStage = Literal["drain", "etcd-hook", "quorum-hold", "unserved-hook"]

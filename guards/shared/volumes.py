@@ -1,4 +1,8 @@
-"""The lines of `volumes` in `rollout.yaml`, as the steps receive them."""
+"""The lines of `volumes` in `rollout.yaml`, as the steps receive them.
+
+A replacement can destroy the volumes on a machine. For volumes that no `storage` entry protects, the user declares why
+a rollout is safe: their data is stored outside the cluster, or may be lost, or a named health check covers it.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass

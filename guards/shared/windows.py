@@ -12,8 +12,8 @@ from guards.shared.durations import parse_duration
 DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 LONGEST = timedelta(days=7)
 _DAY = timedelta(days=1)
-_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_NUMBERS = {name: number % 7 for number, name in enumerate(DAYS + _NAMES)}
+_FULL_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_DAY_NUMBERS = {name: number % 7 for number, name in enumerate(DAYS + _FULL_DAY_NAMES)}
 _TIME = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])")
 _DASH = re.compile(r"[\u2010-\u2015\u2212]")
 """The dashes that an editor or a calendar writes instead of a hyphen."""
@@ -47,7 +47,7 @@ class Window:
         today = now.astimezone(zone).date()
         for offset in range(-7, 15):
             begin = datetime.combine(today + timedelta(days=offset), self.start, zone)
-            end = begin + self.lasts if self.fixed_end else _later(begin, self.lasts)
+            end = begin + self.lasts if self.fixed_end else _add_elapsed(begin, self.lasts)
             if begin.weekday() in self.days and begin.timestamp() < end.timestamp():
                 yield begin, end
 
@@ -60,9 +60,9 @@ def time_zone(name: str) -> tzinfo:
         raise ZoneInfoNotFoundError(f"No time zone found with key {name}") from error
 
 
-def _later(begin: datetime, time: timedelta) -> datetime:
+def _add_elapsed(begin: datetime, elapsed: timedelta) -> datetime:
     """Return `begin` plus an elapsed duration, regardless of daylight saving changes in between."""
-    return (begin.astimezone(UTC) + time).astimezone(begin.tzinfo)
+    return (begin.astimezone(UTC) + elapsed).astimezone(begin.tzinfo)
 
 
 def parse_window(text: str) -> Window:
@@ -70,14 +70,14 @@ def parse_window(text: str) -> Window:
     normalized = " ".join(_DASH.sub("-", text).split())
     normalized = re.sub(r" ?([,-]) ?", r"\1", normalized)  # makes one word of `sat, sun` and of `22:00 - 04:00`
     try:
-        return _window(normalized.split())
+        return _parse_words(normalized.split())
     except ValueError as error:
         raise ValueError(f"{text!r} is not a maintenance window: {error}") from error
 
 
-def _window(words: list[str]) -> Window:
+def _parse_words(words: list[str]) -> Window:
     time_index = _index_of_start_time(words)
-    days = _days(",".join(words[:time_index]))
+    days = _parse_days(",".join(words[:time_index]))
     begin, dash, end = words[time_index].partition("-")
     rest = words[time_index + 1 :]
 
@@ -88,7 +88,7 @@ def _window(words: list[str]) -> Window:
             raise ValueError(f"it starts and ends at {begin}; for a whole day write {begin} 24h")
     elif rest and rest[0][0].isdigit() and ":" not in rest[0]:  # a duration, which may have spaces, as in `1h 30m`
         parts = list(takewhile(lambda word: word[0].isdigit(), rest))
-        lasts = _duration(parts)
+        lasts = _parse_length(parts)
         rest = rest[len(parts) :]
     else:
         raise ValueError(f"it has no duration or end; write for example {begin} 6h or 22:00-04:00")
@@ -100,7 +100,7 @@ def _index_of_start_time(words: list[str]) -> int:
         if word[0].isdigit() and ":" in word:
             return index
     problem = "it has no start time as HH:MM; write for example sat,sun 22:00 6h Europe/Berlin"
-    if " ".join(words).lower() in _NUMBERS:  # a lone day: YAML has split the window at its comma
+    if " ".join(words).lower() in _DAY_NUMBERS:  # a lone day: YAML has split the window at its comma
         problem += "; in a [list], quote a window that contains a comma"
     raise ValueError(problem)
 
@@ -112,21 +112,21 @@ def _zone_name(words: list[str]) -> str:
     return "UTC" if zone.upper() == "UTC" else zone
 
 
-def _days(text: str) -> tuple[int, ...]:
+def _parse_days(text: str) -> tuple[int, ...]:
     """Return the listed days. A range may wrap around the end of the week."""
     days: list[int] = []
     for part in (text or "mon-sun").split(","):
         first, dash, last = part.partition("-")
-        begin = _day(first)
-        end = _day(last) if dash else begin
+        begin = _parse_day(first)
+        end = _parse_day(last) if dash else begin
         days += [(begin + offset) % 7 for offset in range((end - begin) % 7 + 1)]
     return tuple(days)
 
 
-def _day(name: str) -> int:
-    if name.lower() not in _NUMBERS:
+def _parse_day(name: str) -> int:
+    if name.lower() not in _DAY_NUMBERS:
         raise ValueError(f"{name!r} is not a day; use {','.join(DAYS)} or a range like mon-fri")
-    return _NUMBERS[name.lower()]
+    return _DAY_NUMBERS[name.lower()]
 
 
 def _time_of_day(text: str) -> timedelta:
@@ -136,7 +136,7 @@ def _time_of_day(text: str) -> timedelta:
     return timedelta(hours=int(match[1]), minutes=int(match[2]))
 
 
-def _duration(parts: list[str]) -> timedelta:
+def _parse_length(parts: list[str]) -> timedelta:
     text = "".join(parts)
     for part in parts:  # each needs a unit, or `1 30m` would be read as 130 minutes
         parse_duration(part.lower())

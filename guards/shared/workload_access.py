@@ -29,12 +29,12 @@ HEARTBEATS = (Grant("coordination.k8s.io", ("leases",), ("list",), "kube-node-le
 LOCAL_VOLUMES = (Grant("", ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), ("list",)),)
 """What `preconditions.localVolumes` needs to find the node-local volumes."""
 EXTERNAL_CEPHS = (Grant("ceph.rook.io", ("cephclusters",), ("list",), advisory=True),)
-"""What it needs to see that the volumes of Rook's drivers are on a Ceph elsewhere."""
+"""What a run needs to see that Rook's volumes are stored on a Ceph outside the workload cluster."""
 STORAGE_SYSTEMS = (
     Grant("longhorn.io", ("nodes",), ("list",), advisory=True),
     Grant("piraeus.io", ("linstorsatellites",), ("list",), advisory=True),
 )
-"""What `preconditions.allVolumes` also needs, to see a system without volumes even while its pods are gone."""
+"""What `preconditions.allVolumes` needs to detect a storage system that has neither volumes nor running pods."""
 DISRUPTION_BUDGETS = (Grant("policy", ("poddisruptionbudgets",), ("list",)), Grant("", ("pods",), ("list",)))
 """What `preconditions.disruptionBudgets` needs."""
 WORKLOADS = (*LOCAL_VOLUMES, Grant("apps", ("daemonsets", "deployments", "statefulsets"), ("list",)))

@@ -2,6 +2,10 @@
 
 `Simulation` implements the interfaces in `guards.kube.ports`, and `SimulatedTalos` the one in `guards.talos.ports`.
 The simulator serves API objects as JSON and shares no field paths with the parsers, so that it exposes a wrong path.
+
+It has three layers. `State` holds the objects as *records*, `World` adds the controllers that change them, and
+`Simulation` adds the API. The `wire` modules render records as JSON. A controller calls `touch` to publish a change of
+a record, and `poke` to schedule the reconcile of a pool.
 """
 
 from guards.simulator.simulation import Simulation

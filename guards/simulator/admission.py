@@ -1,4 +1,11 @@
-"""The admission policy of enforce mode, evaluated against the API server's cached copy of the RolloutPermit."""
+"""The admission policy of enforce mode, evaluated against the API server's cached copy of the RolloutPermit.
+
+Before a simulated controller removes a machine, it calls one of the `admits_` methods, where a real one would send a
+request. The write is admitted if a permit or an operator's override covers it, or if its pool is exempt.
+
+The real policy reads the time from a timestamp that the API server adds to the written object. A DELETE writes no
+object, so the policy *has no clock* for it and cannot check an expiry. `delete=True` selects that case.
+"""
 
 from collections.abc import Callable
 from copy import deepcopy
@@ -55,7 +62,10 @@ class Admission:
         self.revisions: list[Revision] = []
         """Every write to the RolloutPermit, oldest first."""
         self.deliver: Callable[[Record], bool] = lambda record: True
-        """Called when a write that needs a permit is admitted. It may delay the write, and returns if it is stored."""
+        """Called when a write that needs a permit is admitted. Tests use it to delay the write.
+
+        It returns whether the write is stored now.
+        """
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
@@ -114,7 +124,7 @@ class Admission:
         """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
         status = self.cached.status or {}
         current = status.get("currentSets", {}).get(pool.name, machine_set)
-        return self._apply_binding(current == machine_set or self._is_open(pool) or self._is_untied(status))
+        return self._apply_binding(current == machine_set or self._is_open(pool) or self._current_sets_expired(status))
 
     def _apply_binding(self, is_valid: bool) -> bool:
         """Return whether a write that the policy matches is admitted.
@@ -123,8 +133,12 @@ class Admission:
         """
         return not self.bound or (self.cached.status is not None and is_valid)
 
-    def _is_untied(self, status: Object) -> bool:
-        """Return whether nothing ties the pools to `currentSets`: they have expired, as have all worker permits."""
+    def _current_sets_expired(self, status: Object) -> bool:
+        """Return whether `currentSets` and all worker permits have expired.
+
+        Until then, a MachineDeployment may not switch to another MachineSet than the one in `currentSets`, so that a
+        permit cannot be used for a newer spec.
+        """
         expiries = [status.get("currentSetsExpireAt")]
         expiries += [permit.get("expiresAt") for permit in _unrevoked(status) if permit["kind"] == "MachineSet"]
         return all(self._has_passed(expiry) for expiry in expiries)

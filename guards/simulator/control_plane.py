@@ -2,7 +2,7 @@
 
 It deletes the oldest outdated machine, waits until the object is gone and creates a new one. It then waits for the
 Node, etcd and the end of the boot sequence, but not for Ready. Like the real provider, it may therefore delete the next
-machine while the new one is still starting. Rule G3 tolerates that overlap.
+machine while the new one is still starting. A run tolerates that overlap for `handoverGrace`.
 
 Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,scale,taloscontrolplane_controller}.go.
 """

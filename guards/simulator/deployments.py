@@ -189,7 +189,7 @@ def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
 
 
 def joins_during_an_upgrade(pool: Pool) -> bool:
-    """Return whether the MachineDeployment's annotation, which its MachineSets inherit, skips that preflight check."""
+    """Return whether the MachineDeployment's annotation, which its MachineSets inherit, skips ControlPlaneIsStable."""
     return STABLE_CONTROL_PLANE in pool.annotations.get(SKIP_CHECKS, "").split(",")
 
 

@@ -1,4 +1,12 @@
-"""The definition of a named fault: a failure injected during a pool's rollout to trigger a rule."""
+"""The definition of a named fault: a failure injected during a pool's rollout to trigger a rule.
+
+`rehearse` starts a simulated rollout, and calls the fault's `inject` with a `Stage`. The stage names the machines that
+a fault can affect, so that it works for any pool. In a pool `w` of three machines:
+
+    leaving      w-1, the first to be replaced
+    newcomer     w-4, its successor
+    neighbour    w-3, which is still in service meanwhile
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

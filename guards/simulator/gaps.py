@@ -7,7 +7,10 @@ CONDITIONS = "conditions"
 
 
 def cut(wire: Object, missing: frozenset[str], capi: str) -> Object:
-    """Return the API object without the `missing` parts of its status."""
+    """Return the API object without the `missing` parts of its status.
+
+    Each name in `missing` is a status field, a condition type, or CONDITIONS. `capi` is the object's API version.
+    """
     status = dict(wire.get("status", {}))
     if capi == "v1beta2":
         status = _without_conditions(status, missing)

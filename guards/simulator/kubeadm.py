@@ -4,7 +4,8 @@ Each reconcile writes the health conditions, and then does one thing: it handles
 Machine, or creates or deletes a Machine. Its preflight checks wait for the static pods and for etcd, but not for a Node
 to be Ready. Failure domains, external etcd, remediation and in-place updates are not simulated.
 
-Source: cluster-api v1.14.2, controlplane/kubeadm/reconcilers/kubeadmcontrolplane. Each docstring names its function.
+Source: cluster-api v1.14.2, controlplane/kubeadm/reconcilers/kubeadmcontrolplane. A name in parentheses at the end
+of a docstring is the Go function that is simulated.
 """
 
 from dataclasses import dataclass

@@ -1,6 +1,7 @@
 """The health conditions that the KubeadmControlPlane controller writes on its Machines, and their summaries.
 
-Source: cluster-api v1.14.2, controlplane/kubeadm/pkg/workload_cluster_conditions.go. Each docstring names its function.
+Source: cluster-api v1.14.2, controlplane/kubeadm/pkg/workload_cluster_conditions.go. A name in parentheses at the end
+of a docstring is the Go function that is simulated.
 """
 
 from guards.simulator.conditions import (
@@ -64,6 +65,7 @@ def _write(world: State, machine: MachineRecord, verdicts: dict[str, Verdict]) -
 
 
 def _without_contact(world: State, types: tuple[str, ...]) -> dict[str, Verdict]:
+    """Return ConnectionDown for each of these condition types once the grace period is over, and nothing before."""
     lost_at = world.cluster.contact_lost_at
     if lost_at is None or not has_lost_contact(world):
         return {}

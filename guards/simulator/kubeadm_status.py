@@ -16,7 +16,8 @@ def write_status(
 ) -> None:
     """Write the status at the end of a reconcile. `waits_for` is what its preflight checks have found unhealthy.
 
-    A failed reconcile leaves `observedGeneration` behind, so that happens whenever the gate holds a rollout.
+    If the reconcile has `failed`, `observedGeneration` is not updated. A DELETE that the gate rejects fails the
+    reconcile, so the field lags for as long as the gate holds a rollout.
     """
     progress = {"RollingOut": _rolling_out(machines), "ScalingUp": _scaling_up(pool, machines, waits_for)}
     set_conditions(world, pool, progress)

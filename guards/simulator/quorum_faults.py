@@ -1,6 +1,9 @@
 """Simulated etcd faults that make it unsafe to reboot or delete a hung control-plane machine.
 
 Each fault triggers one of the etcd quorum rules, whose IDs start with `Q-`.
+
+In each scenario, the first new machine hangs, so the run would normally reboot it. Most then break etcd on the
+*neighbour*, an old machine that is still in service. The run must leave the hung machine alone, and so times out.
 """
 
 from collections.abc import Callable

@@ -1,6 +1,9 @@
 """Simulated faults in which a machine hangs.
 
 Each triggers remediation (reboot or delete), or a safety rule (R-*) that blocks it.
+
+The *newcomer* is the first new machine of the rollout, and the *neighbour* is an old one that is still in service. Most
+summaries continue the sentence "a new machine hangs", so their "it" is the newcomer.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,8 @@
-"""Simulated rollout faults without remediation: failing machines, slow Nodes and API outages."""
+"""Simulated rollout faults without remediation: failing machines, slow Nodes and API outages.
+
+Each function schedules a fault in a rollout that has just begun. `stage.leaving` is the first machine to be replaced,
+`stage.newcomer` its successor, and `stage.neighbour` an old machine that is still in service.
+"""
 
 from functools import partial
 

@@ -42,7 +42,7 @@ def _break_deadlock(sizes: list[Size], planned: list[int]) -> None:
     """If nothing moves and only old MachineSets have unavailable machines, remove one, ignoring maxUnavailable."""
     is_idle = all(size.spec == size.existing == replicas for size, replicas in zip(sizes, planned, strict=True))
     degraded = [index for index, size in enumerate(sizes) if size.available < size.existing]
-    if is_idle and degraded and degraded[0] > 0:
+    if is_idle and degraded and degraded[0] > 0:  # index 0 is the new MachineSet
         planned[degraded[0]] -= 1
 
 

@@ -58,7 +58,7 @@ def _one_by_one(world: World) -> None:
     """Simulate upgrading the control plane and then the workers, strictly one machine at a time.
 
     Each new control-plane Node becomes Ready before the next old machine is deleted, so two machines are never down
-    together, even briefly (rule G3).
+    together, even briefly.
     """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     for number in range(4, 7):
@@ -85,7 +85,9 @@ def _upgrade_workers(inject: Callable[[Stage], None]) -> Callable[[Simulation], 
     return prepare
 
 
-def _community(name: str, summary: str, expected: Exit, inject: Callable[[Stage], None] | None = None) -> Scenario:
+def _community_scenario(
+    name: str, summary: str, expected: Exit, inject: Callable[[Stage], None] | None = None
+) -> Scenario:
     """Build a scenario for the community Talos provider, in which the control plane's `imageFactory` changes."""
 
     def prepare(world: Simulation) -> None:
@@ -120,7 +122,7 @@ def _commit_and_pause(world: World) -> None:
     faults.pause(world, "MachineDeployment", WORKERS)
 
 
-def _brake(world: World) -> None:
+def _pause_and_resume(world: World) -> None:
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     world.at(3 * MINUTE, partial(faults.pause, world, "TalosControlPlane", CONTROL_PLANE))
     world.at(25 * MINUTE, partial(faults.resume, world, "TalosControlPlane", CONTROL_PLANE))
@@ -174,7 +176,7 @@ ALL = (
         "refusal", "maxSurge is 1: preflight fails and prints the pause commands", Exit.REFUSED, _commit_with_surge
     ),
     Scenario("paused", "the MachineDeployment is paused: preflight fails", Exit.REFUSED, _commit_and_pause),
-    Scenario("brake", "an operator pauses the rollout and resumes it", Exit.DONE, _brake),
+    Scenario("brake", "an operator pauses the rollout and resumes it", Exit.DONE, _pause_and_resume),
     Scenario(
         "blind",
         "the workload API is unreachable for 7 min: G4 waits",
@@ -186,10 +188,12 @@ ALL = (
     Scenario(
         "scaled", "replicas change mid-run: watch mode fails, enforce mode follows", Exit.REFUSED, _commit_and_scale
     ),
-    _community("etcd-hook", "each machine is drained, then leaves etcd", Exit.DONE),
-    _community("quorum-hold", "a member stops during a drain", Exit.TIMED_OUT, community_faults.quorum_hold),
-    _community("unserved-hook", "the provider stops in a drain", Exit.TIMED_OUT, community_faults.unserved_hook),
-    _community("all-in-place", "3 updates at once in watch mode", Exit.REFUSED, community_faults.in_place),
+    _community_scenario("etcd-hook", "each machine is drained, then leaves etcd", Exit.DONE),
+    _community_scenario("quorum-hold", "a member stops during a drain", Exit.TIMED_OUT, community_faults.quorum_hold),
+    _community_scenario(
+        "unserved-hook", "the provider stops in a drain", Exit.TIMED_OUT, community_faults.unserved_hook
+    ),
+    _community_scenario("all-in-place", "3 updates at once in watch mode", Exit.REFUSED, community_faults.in_place),
 )
 
 SCENARIOS = {scenario.name: scenario for scenario in ALL}

@@ -7,7 +7,12 @@ from guards.simulator.world import World
 
 
 class Volume:
-    """A wipe destroys a machine's copy. Its successor rebuilds it, if a complete copy lasts until that is done."""
+    """Tracks the complete copies of the volume, to show whether a rollout would lose data.
+
+    Deleting a machine destroys its copy. Once the successor is Ready, it takes `rebuild_seconds` to build a new one,
+    and succeeds only if another complete copy still exists by then. `wanted` is the initial number of copies, and
+    `fewest` the lowest number so far.
+    """
 
     def __init__(self, world: World, pool: Pool, rebuild_seconds: float) -> None:
         self._world = world

@@ -1,4 +1,7 @@
-"""Helpers that render simulator records as the API server would send them, in either Cluster API version."""
+"""Helpers that render simulator records as the API server would send them, in either Cluster API version.
+
+The parameter `capi` is the version at which Cluster API's own kinds are served: `v1beta2` or `v1beta1`.
+"""
 
 from datetime import datetime
 from typing import Any

@@ -1,4 +1,7 @@
-"""Rendering of simulated KubeadmControlPlanes and KubeadmConfigs as API objects, at v1beta2 or v1beta1."""
+"""Rendering of simulated KubeadmControlPlanes and KubeadmConfigs as API objects, at v1beta2 or v1beta1.
+
+The parameter `capi` selects the version. At v1beta1, the newer status fields are nested under `status.v1beta2`.
+"""
 
 from guards.simulator.records import MachineRecord, Pool, Record
 from guards.simulator.wire import Object, conditions, envelope, reference

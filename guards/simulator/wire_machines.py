@@ -1,4 +1,7 @@
-"""Rendering of simulated Machines, TalosConfigs and MetalMachines as API objects."""
+"""Rendering of simulated Machines, TalosConfigs and MetalMachines as API objects.
+
+The parameter `capi` is the version at which Cluster API's own kinds are served: `v1beta2` or `v1beta1`.
+"""
 
 from guards.simulator.conditions import provider_id, readiness_gates
 from guards.simulator.records import MachineRecord, Pool, Record, Template

@@ -1,4 +1,7 @@
-"""Rendering of simulated Clusters, TalosControlPlanes, MachineDeployments and MachineSets as API objects."""
+"""Rendering of simulated Clusters, TalosControlPlanes, MachineDeployments and MachineSets as API objects.
+
+The parameter `capi` is the version at which Cluster API's own kinds are served: `v1beta2` or `v1beta1`.
+"""
 
 import math
 

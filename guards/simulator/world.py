@@ -58,6 +58,7 @@ class World(State):
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
         workers = {f"{cluster}-workers": 3} if workers is None else workers
+        # The cluster is created in the past, and the simulation then advances to second 0.
         founding = SPACING * (control_planes + sum(workers.values()))
         self.engine.seconds = -max(HISTORY, founding + HISTORY / 2)
         self.each_event: list[Action] = []

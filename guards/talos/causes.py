@@ -25,7 +25,7 @@ _FIELD = re.compile(r"[a-z][A-Za-z]{0,39}")
 
 Other keys are masked: they may be user-defined, or contain a value that a missing space has joined to its key.
 """
-_DEEPEST = 12
+_MAX_KEY_DEPTH = 12
 _CAUSES = {
     "not supported for multi-document": (
         "JSON6902 cannot patch a configuration of several documents, which talosVersion v1.12 and newer generate "
@@ -65,12 +65,16 @@ _CAUSES = {
 }
 """Maps a regular expression for a talosctl error to a message that contains no secrets. The first match is used."""
 WITHHELD = "a setting is invalid"
+"""The message for an error that matches none of the known causes."""
 _LINE = re.compile(r"unmarshal errors:\n\s*line (\d{1,7}):")
 _QUOTED = re.compile(r"""(?<!\w)("(?:[^"\\]|\\.)*"?|`[^`]*`?|'[^']*'?)""")
-_PLAIN = re.compile(r"[(.]?[A-Za-z]{1,40}(?:[-./][A-Za-z]{1,40})*[):,.]{0,2}")
+"""Text in double quotes, backticks or single quotes. The closing quote may have been cut off."""
+_PLAIN_WORD = re.compile(r"[(.]?[A-Za-z]{1,40}(?:[-./][A-Za-z]{1,40})*[):,.]{0,2}")
+"""A word or a field path that consists of letters, with the punctuation around it."""
 _WORD = re.compile(r"[a-z]+")
 _NO_ERROR = re.compile(r"^\s*$|^WARNING: | occurred:$")
-_MOST_WORDS = 30
+"""The lines of talosctl's output that state no error: blank lines, warnings and headings."""
+_MAX_SHOWN_WORDS = 30
 
 
 def cause(message: str, knows: Callable[[str], bool], patches: Sequence[str] = ()) -> str:
@@ -80,7 +84,7 @@ def cause(message: str, knows: Callable[[str], bool], patches: Sequence[str] = (
     none of its words are shown.
     """
     if unknown := _UNKNOWN_KEYS.match(message):
-        return f"unknown key {_first_unknown(unknown[1], unknown[2], knows)}".rstrip()
+        return f"unknown key {_first_unknown_key(unknown[1], unknown[2], knows)}".rstrip()
     explanation = next((text for pattern, text in _CAUSES.items() if re.search(pattern, message)), "")
     if not explanation:
         explanation = WITHHELD
@@ -113,9 +117,9 @@ def _masked_error(message: str, patches: Sequence[str]) -> str:
     first_error = next((line for line in message.splitlines() if not _NO_ERROR.search(line)), "")
     tokens = _QUOTED.sub("*", first_error[:2000]).strip("\t* ").split()
     shown = []
-    for token in tokens[:_MOST_WORDS]:
+    for token in tokens[:_MAX_SHOWN_WORDS]:
         words = _WORD.findall(token.lower())
-        if _PLAIN.fullmatch(token) and not any(is_private(word) for word in words):
+        if _PLAIN_WORD.fullmatch(token) and not any(is_private(word) for word in words):
             shown.append(token)
         elif not shown or shown[-1] != "*":
             shown.append("*")
@@ -125,7 +129,7 @@ def _masked_error(message: str, patches: Sequence[str]) -> str:
 
 
 def _private_texts(node: yaml.Node, seen: set[int]) -> Iterator[str]:
-    """Yield the values, and the keys that may be a part of one."""
+    """Yield the texts in a patch that may be secret: all values, and keys that a typo may have split off a value."""
     if isinstance(node, yaml.ScalarNode):
         yield node.value
         if node.tag.endswith(":binary"):
@@ -145,7 +149,7 @@ def _private_texts(node: yaml.Node, seen: set[int]) -> Iterator[str]:
             yield from _private_texts(element, seen)
 
 
-def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
+def _first_unknown_key(heading: str, excerpt: str, knows: Callable[[str], bool]) -> str:
     """Return the dotted path of the first unknown key in the YAML excerpt of a talosctl error, or "" if none is found.
 
     The excerpt also shows the keys nested under the unknown one. So the paths `a`, `a.b`, `a.b.c` are tried in turn,
@@ -158,7 +162,7 @@ def _first_unknown(heading: str, excerpt: str, knows: Callable[[str], bool]) -> 
     kind = _KIND.match(heading)
     head = {"apiVersion": kind[1], "kind": kind[2]} if kind else {}
     path: list[str | None] = []  # None stands for an item of a list
-    while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _DEEPEST:
+    while isinstance(node, yaml.CollectionNode) and node.value and len(path) < _MAX_KEY_DEPTH:
         if isinstance(node, yaml.SequenceNode):
             node = next((element for element in node.value if element.value), node.value[0])
             path.append(None)
@@ -179,6 +183,7 @@ def _masked_path(path: list[str | None]) -> str:
 
 
 def _document_with(path: list[str | None]) -> Any:
+    """Return the smallest document that has this path: `["a", None, "b"]` gives `{"a": [{"b": None}]}`."""
     value: Any = None
     for key in reversed(path):
         value = [value] if key is None else {key: value}

@@ -35,6 +35,7 @@ def last_end(bundle: bytes) -> datetime:
 
 
 def values(name: Name, kind: str) -> list[str]:
+    """Return the values of one attribute type in a distinguished name, such as all organizations for "O"."""
     return [value for attribute_type, value in name if attribute_type == kind]
 
 

@@ -1,4 +1,9 @@
-"""The Talos API client for freed hosts, which implements `guards.talos.ports.TalosHosts`."""
+"""The Talos API client for freed hosts, which implements `guards.talos.ports.TalosHosts`.
+
+A host is *freed* when its Machine is deleted. Without a BMC, nothing restarts it, so it keeps running its old Talos
+installation and cannot be provisioned again. This client finds out what runs at a host's addresses, and opens a
+connection for a reboot only if the same installation and boot still answer there.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -13,7 +18,10 @@ from guards.talos.ports import BadCredential, NoCredential, NotConnected
 from guards.talos.questions import installation
 
 IDENTIFY_WITHIN = 4.0
-"""The seconds in which all hosts must answer. A permit needs the poll that this is part of to be recent."""
+"""The seconds in which all hosts must answer.
+
+The hosts are queried during a poll, and a run grants a permit only if its poll is recent. So this must be short.
+"""
 
 
 class HostClient(TalosClient):
@@ -40,8 +48,8 @@ class HostClient(TalosClient):
             ips = filter(is_ip, dict.fromkeys(candidates))
             tasks[host] = [asyncio.create_task(self._identify(address, tls)) for address in ips]
         answers = {}
-        for host, of_host in tasks.items():
-            answers[host] = [await task for task in of_host]
+        for host, host_tasks in tasks.items():
+            answers[host] = [await task for task in host_tasks]
         return answers
 
     async def _identify(self, address: str, tls: SSLContext) -> Installation | Unanswered:

@@ -38,14 +38,14 @@ SYSTEM_INFORMATION = GetRequest(
 IDENTITY = GetRequest(namespace="cluster", type="Identities.cluster.talos.dev", id="local")
 
 
-async def about_itself(connection: Connection) -> Answer:
+async def query_machine(connection: Connection) -> Answer:
     """Query the machine's hostname, version, boot time and status.
 
     Raises Nonsense, or socket, TLS and grpclib errors.
     """
     hostname = await _hostname(connection)
     version = await _version(connection)
-    boot_time, up_for = await _boot(connection)
+    boot_time, up_for = await _boot_time_and_uptime(connection)
     stage, ready = await _status(connection)
     return Answer(connection.address, hostname, version, boot_time, up_for, stage, ready)
 
@@ -56,7 +56,7 @@ async def hostname_and_boot_time(connection: Connection) -> tuple[str, int]:
     Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
     """
     hostname = await _hostname(connection)
-    boot_time, _ = await _boot(connection)
+    boot_time, _ = await _boot_time_and_uptime(connection)
     return hostname, boot_time
 
 
@@ -65,16 +65,16 @@ async def installation(connection: Connection) -> Installation:
 
     Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
     """
-    uuid = SystemInformationSpec.FromString(await _spec(connection, SYSTEM_INFORMATION)).uuid
-    node_id = IdentitySpec.FromString(await _spec(connection, IDENTITY)).node_id
+    uuid = SystemInformationSpec.FromString(await _resource_spec(connection, SYSTEM_INFORMATION)).uuid
+    node_id = IdentitySpec.FromString(await _resource_spec(connection, IDENTITY)).node_id
     version = await _version(connection)
-    boot_time, _ = await _boot(connection)
+    boot_time, _ = await _boot_time_and_uptime(connection)
     uuid = printable(_required("UUID", uuid), 64)
     node_id = printable(_required("node identity", node_id), 128)
     return Installation(connection.address, uuid, node_id, version, boot_time)
 
 
-async def about_etcd(connection: Connection) -> EtcdView:
+async def query_etcd(connection: Connection) -> EtcdView:
     """Query the status, alarms and member list of this machine's etcd member.
 
     Raises Nonsense for an invalid response, or socket, TLS and grpclib errors.
@@ -92,7 +92,7 @@ async def about_etcd(connection: Connection) -> EtcdView:
         leader=status.leader,
         learner=status.is_learner,
         errors=tuple(printable(error, 200) for error in status.errors),
-        alarms=tuple(f"{_alarm(alarm)} of member {alarm.member_id:x}" for alarm in alarms),
+        alarms=tuple(f"{_alarm_name(alarm)} of member {alarm.member_id:x}" for alarm in alarms),
         members=_members(members),
     )
 
@@ -107,14 +107,14 @@ async def _version(connection: Connection) -> str:
     return printable(_required("version", _only_message(reply.messages).version.tag), 60)
 
 
-async def _spec(connection: Connection, request: GetRequest) -> bytes:
+async def _resource_spec(connection: Connection, request: GetRequest) -> bytes:
     resource = (await GET(connection, request)).resource
     if resource.metadata.type != request.type or not resource.HasField("spec"):
         raise Nonsense(f"resource of type {printable(resource.metadata.type, 60)!r}")
     return resource.spec.proto_spec
 
 
-async def _boot(connection: Connection) -> tuple[int, timedelta]:
+async def _boot_time_and_uptime(connection: Connection) -> tuple[int, timedelta]:
     """Return the machine's boot time by its own clock, and its uptime.
 
     The uptime is the sum of all CPU time counters, divided by the number of CPUs. These counters cover every second
@@ -136,7 +136,7 @@ async def _status(connection: Connection) -> tuple[str, bool]:
 
     Talos's ready flag alone is not enough: it is always true in stages other than booting and running.
     """
-    spec = MachineStatusSpec.FromString(await _spec(connection, MACHINE_STATUS))
+    spec = MachineStatusSpec.FromString(await _resource_spec(connection, MACHINE_STATUS))
     stage = "unknown"
     if spec.stage in MachineStatusSpec.Stage.values():
         stage = MachineStatusSpec.Stage.Name(spec.stage).lower().replace("_", " ")
@@ -155,7 +155,7 @@ def _urls(row: EtcdMember) -> tuple[str, ...]:
     return tuple(printable(url, 300) for url in row.peer_urls)
 
 
-def _alarm(row: EtcdMemberAlarm) -> str:
+def _alarm_name(row: EtcdMemberAlarm) -> str:
     known = row.alarm in EtcdMemberAlarm.AlarmType.values()
     return EtcdMemberAlarm.AlarmType.Name(row.alarm) if known else f"alarm {row.alarm}"
 

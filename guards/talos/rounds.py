@@ -13,7 +13,7 @@ from guards.core.evidence import Answer, EtcdView, NoAnswer, Target, Unanswered,
 from guards.talos.authority import inspect_certificate
 from guards.talos.connection import Connection, Limits, within
 from guards.talos.no_answer import silent
-from guards.talos.questions import about_etcd, about_itself
+from guards.talos.questions import query_etcd, query_machine
 
 T = TypeVar("T")
 
@@ -109,11 +109,11 @@ class _Query:
             if not self.target.control_plane:
                 no_etcd = Unanswered(NoAnswer.NOT_ASKED, f"{address}: a worker, expected no etcd member")
                 return Responses(machine, no_etcd)
-            return Responses(machine, await _result_or_failure(connection, deadline, about_etcd(connection)))
+            return Responses(machine, await _result_or_failure(connection, deadline, query_etcd(connection)))
 
     async def _open_and_ask(self, connection: Connection) -> Answer:
         await connection.open()
-        return await about_itself(connection)
+        return await query_machine(connection)
 
     def _is_target(self, machine: Answer) -> bool:
         """Return whether a Talos API response came from the machine that was queried, and not from another machine.

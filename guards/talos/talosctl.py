@@ -16,7 +16,7 @@ from guards.shared.text import printable
 SWITCH = "CAPI_ROLLOUT_TALOSCTL"
 """Name of the environment variable that selects the talosctl executable. The value `off` disables talosctl."""
 TIMEOUT = 60
-_UNKNOWN = re.compile(r"unknown keys found|not registered")
+_UNKNOWN_KEY_OR_KIND = re.compile(r"unknown keys found|not registered")
 _NO_DISK = re.compile(r"either install disk or diskSelector should be defined|install instructions are required.*")
 _HEADING = re.compile(r"\d+ errors? occurred:$")
 _FILE_ERROR = re.compile(r"(open|read|write) \S+\.yaml: ")
@@ -44,6 +44,8 @@ class Base:
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
+    """Why talosctl rejects a patched configuration, and which patch is to blame."""
+
     patch: int
     """Index of the patch that makes the configuration invalid, or -1 if it is already invalid without patches."""
     message: str = field(default="", repr=False)
@@ -52,7 +54,7 @@ class Rejection:
     @property
     def may_be_newer(self) -> bool:
         """True if talosctl reported an unknown key or kind, which a newer Talos version might accept."""
-        return bool(_UNKNOWN.search(self.message))
+        return bool(_UNKNOWN_KEY_OR_KIND.search(self.message))
 
 
 class Talosctl:
@@ -92,7 +94,7 @@ class Talosctl:
         self._write("keys.yaml", document)
         return "unknown keys found" not in self._run("validate", "--mode", "cloud", "--config", "keys.yaml").stderr
 
-    def _file(self, base: Base) -> str:
+    def _base_file(self, base: Base) -> str:
         if base not in self._files:
             name = f"base-{len(self._files)}.yaml"
             if base.data:
@@ -125,7 +127,7 @@ class Talosctl:
         for number, text in enumerate(patches):
             self._write(f"patch-{number}.yaml", text)
             flags.append(f"--patch=@patch-{number}.yaml")
-        process = self._run("machineconfig", "patch", self._file(base), *flags, "--output", "patched.yaml")
+        process = self._run("machineconfig", "patch", self._base_file(base), *flags, "--output", "patched.yaml")
         if process.returncode == 0:
             mode = "metal" if base.installs else "cloud"
             process = self._run("validate", "--mode", mode, "--config", "patched.yaml")

@@ -18,7 +18,8 @@ from guards.library.arguments import RunParameters
 from guards.library.results import Finding, public_findings
 from guards.parameters import as_texts
 from guards.runner.follower import Unfinished
-from guards.shared.text import described, in_python_terms
+from guards.shared.cli_hints import in_python_terms
+from guards.shared.text import described
 from workflows.connect.request import Request, workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site

@@ -114,6 +114,7 @@ class Listing:
     group_of: Mapping[str, GroupRow | None]
     """The group of each definition. None if it was deleted between two requests."""
     defaults: Properties
+    """The controller's own properties, which apply unless a group or a definition overrides them."""
 
 
 _NODES = TypeAdapter(list[NodeRow])
@@ -125,7 +126,11 @@ _PROPERTIES = TypeAdapter(Properties)
 
 
 def listing(client: Client, namespace: str) -> Listing:
-    """Read each object before those that it refers to. Raises KubeError."""
+    """Return all of the controller's objects. Raises KubeError.
+
+    The requests are not atomic. Each object is read before those that it refers to, so a volume that is created in
+    between is either absent or complete.
+    """
     resources = get(client, namespace, "view/resources", _RESOURCES)
     definitions = get(client, namespace, "resource-definitions", _DEFINITIONS)
     groups = {group.name: group for group in get(client, namespace, "resource-groups", _GROUPS)}
@@ -161,6 +166,7 @@ def describe(namespace: str, path: str) -> str:
 
 
 def _without_the_response(error: KubeError, request: str, namespace: str) -> KubeError:
+    """Return an error that keeps the HTTP status of `error`, but not the response's text, which may hold secrets."""
     if isinstance(error, TooLarge):
         return TooLarge(f"{request}: the response is too large; see docs/storage.md#linstor")
     match = re.search(r": HTTP (\d{3}):", str(error))

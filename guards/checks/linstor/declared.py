@@ -1,4 +1,4 @@
-"""LINSTOR's settings as Kubernetes objects declare them, for a controller whose API is closed.
+"""LINSTOR's settings as Kubernetes objects declare them, for a controller whose API needs a client certificate.
 
 The CSI driver copies a StorageClass into a resource group, and Piraeus copies the LinstorCluster's properties to the
 controller. A change that was made in LINSTOR itself does not show here.
@@ -22,9 +22,10 @@ _COUNT = re.compile(r"[1-9][0-9]?")
 
 @dataclass(frozen=True, slots=True)
 class StorageClass:
-    """What a StorageClass asks for. The defaults stand for one that is unknown."""
+    """The placement that a StorageClass asks for. `StorageClass()` stands for a class that is missing or unknown."""
 
     count: int | None = None
+    """The number of replicas, or None if it is unknown."""
     uses_drbd: bool = True
     pools: tuple[str, ...] = ()
     properties: Mapping[str, str] = field(default_factory=dict)
@@ -60,19 +61,23 @@ def _storage_class(item: Object) -> tuple[str, StorageClass]:
         if parameter in ("placementcount", "autoplace"):
             counts.add(value or "1")
     return name, StorageClass(
-        count=_count(counts, parameters),
+        count=_replica_count(counts, parameters),
         uses_drbd="drbd" in parameters.get("layerlist", "drbd").lower().split(),
         pools=tuple(parameters.get("storagepool", "").split()),
         properties=properties,
     )
 
 
-def _count(counts: set[str], parameters: Mapping[str, str]) -> int | None:
+def _replica_count(counts: set[str], parameters: Mapping[str, str]) -> int | None:
+    """Return the number of replicas that a StorageClass asks for, or None if that is uncertain.
+
+    `counts` holds the values of `placementCount` and its synonym `autoPlace`.
+    """
     if "nodelist" in parameters or "clientlist" in parameters:  # manual placement ignores the count
         return None
     if not counts:  # the driver's default is one, but a named group may have been given its count by hand
         return None if "resourcegroup" in parameters else 1
     count, *others = counts
-    if others or not _COUNT.fullmatch(count):  # of two spellings, the driver takes either
+    if others or not _COUNT.fullmatch(count):  # if the synonyms disagree, the driver may use either
         return None
     return int(count)

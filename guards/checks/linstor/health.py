@@ -9,6 +9,11 @@ from guards.checks.outcome import State as Result
 
 
 def evaluate(state: State, may_be_missing: str = "") -> Outcome:
+    """Return a passing outcome if no volume and no storage node has a problem.
+
+    `may_be_missing` has comma-separated name patterns. A volume that matches one is ignored if it has no replica at
+    all.
+    """
     volumes = []
     for volume in state.volumes:
         if volume.replicas or not any(fnmatchcase(volume.name, pattern) for pattern in may_be_missing.split(",")):
@@ -22,12 +27,17 @@ def evaluate(state: State, may_be_missing: str = "") -> Outcome:
 
 
 def shortage(volume: Volume) -> str:
-    """Return how many copies a volume lacks, or "" if none. After `node lost`, only this count shows the loss."""
+    """Describe a volume's lack of copies, or return "" if it has enough.
+
+    `linstor node lost` deletes a node together with its replicas. No faulty replica remains, so only the count shows
+    the loss.
+    """
     count = len(volume.copies)
     return f"{volume} has {count} of {volume.wanted} up-to-date copies" if count < volume.wanted else ""
 
 
 def volume_problem(volume: Volume) -> str:
+    """Describe a volume's first problem: a faulty replica, too few copies or a lost connection. Empty if none."""
     running = [replica for replica in volume.replicas if replica.active]
     for replica in running:
         if fault := volume.fault(replica):
@@ -39,7 +49,7 @@ def volume_problem(volume: Volume) -> str:
         return ""
     # The peers come from the replicas, because LINSTOR omits a connection of which it has had no event.
     for replica, peer in combinations(running, 2):
-        if not replica.has_disk and not peer.has_disk:  # DRBD does not connect those
+        if not replica.has_disk and not peer.has_disk:  # DRBD never connects two diskless replicas
             continue
         if not replica.is_connected_to(peer):
             return f"{volume} is not connected between {replica.node.name} and {peer.node.name}"
@@ -47,7 +57,8 @@ def volume_problem(volume: Volume) -> str:
 
 
 def _node_problem(node: Node) -> str:
-    # A node that `Retain` has left behind matters only if it has replicas, and then their volumes fail.
+    # With `deletionPolicy: Retain`, a LINSTOR node outlives its Kubernetes Node. That is harmless unless it still
+    # has replicas, which `volume_problem` reports.
     if not node.pools or not node.in_kubernetes:
         return ""
     if not node.is_live:

@@ -21,11 +21,15 @@ from guards.kube.errors import Malformed
 _PATH = "/metrics?error_reports=false"
 """Counting the error reports would wait up to ten seconds for a satellite."""
 _SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
+"""A line of Prometheus's text format, such as `linstor_node_state{node="w-1"} 2.0`."""
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
 _ONLINE = 2
 _DISKLESS_BY_DESIGN = 4
 _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsistent", 90: "Diskless"}
-"""90 is a replica that has lost its disk. LINSTOR reports Outdated as unknown."""
+"""DRBD's disk state for each value of `linstor_volume_state`.
+
+4 is a replica that is meant to have no disk, and 90 is one that has lost its disk. LINSTOR reports Outdated as unknown.
+"""
 
 _Samples = Mapping[str, list[tuple[dict[str, str], float]]]
 """The labels and the value of each sample, by metric."""
@@ -73,8 +77,8 @@ def _parse(body: str) -> _Samples:
     return samples
 
 
-def _values(samples: _Samples, metric: str, *keys: str) -> dict[tuple[str, ...], float]:
-    """Return a metric's values by these labels."""
+def _values_by_labels(samples: _Samples, metric: str, *keys: str) -> dict[tuple[str, ...], float]:
+    """Return a metric's values. Each is keyed by the values of the labels that `keys` names."""
     values = {}
     for labels, value in samples[metric]:
         values[tuple(labels[key] for key in keys)] = value
@@ -87,17 +91,17 @@ def _kib(size: float | None) -> int | None:
 
 def _nodes(samples: _Samples) -> list[NodeRow]:
     rows = []
-    for (name,), state in _values(samples, "linstor_node_state", "node").items():
+    for (name,), state in _values_by_labels(samples, "linstor_node_state", "node").items():
         rows.append(NodeRow.model_validate({"name": name, "connection_status": "ONLINE" if state == _ONLINE else ""}))
     return rows
 
 
 def _pools(samples: _Samples) -> list[PoolRow]:
     keys = "node", "storage_pool", "driver"
-    free = _values(samples, "linstor_storage_pool_capacity_free_bytes", *keys)
-    errors = _values(samples, "linstor_storage_pool_error_count", *keys)
+    free = _values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *keys)
+    errors = _values_by_labels(samples, "linstor_storage_pool_error_count", *keys)
     rows = []
-    for key, total in _values(samples, "linstor_storage_pool_capacity_total_bytes", *keys).items():
+    for key, total in _values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *keys).items():
         node, name, driver = key
         row = PoolRow(
             storage_pool_name=name,
@@ -112,11 +116,11 @@ def _pools(samples: _Samples) -> list[PoolRow]:
 
 def _resources(samples: _Samples, pools: list[PoolRow], class_of: Mapping[str, StorageClass]) -> list[ResourceRow]:
     keys = "resource", "node", "volume", "storage_pool"
-    allocated = _values(samples, "linstor_volume_allocated_size_bytes", *keys)
+    allocated = _values_by_labels(samples, "linstor_volume_allocated_size_bytes", *keys)
     diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
     volumes_of = defaultdict(list)
     with_disk = set()
-    for key, state in _values(samples, "linstor_volume_state", *keys).items():
+    for key, state in _values_by_labels(samples, "linstor_volume_state", *keys).items():
         resource, node, number, pool = key
         volume = {
             "volume_number": int(number),

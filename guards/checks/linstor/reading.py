@@ -1,4 +1,9 @@
-"""Read LINSTOR's state with the read-only account."""
+"""Read LINSTOR's state with the read-only account.
+
+LINSTOR knows where the replicas are, and Kubernetes knows which claims use them and which Nodes are Ready. This module
+joins both into the model of `state`, which also explains LINSTOR's terms. A *row* is an object of LINSTOR's API, and a
+*user* of a resource is a PersistentVolume that refers to it.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -61,8 +66,8 @@ def read_state(client: Client, namespace: str) -> State:
         nodes[row.name] = _node(row, listing.pools, satellites.get(row.name), kubernetes_nodes.get(row.name))
     volumes = _volumes(listing, nodes, persistent)
     if from_metrics:
-        volumes = [_as_far_as_metrics_show(volume, listing) for volume in volumes]
-    delay = _period(listing.defaults.balancing_interval) + _period(listing.defaults.balancing_grace)
+        volumes = [_fill_gaps_of_metrics(volume, listing) for volume in volumes]
+    delay = _period_seconds(listing.defaults.balancing_interval) + _period_seconds(listing.defaults.balancing_grace)
     return State(namespace, nodes, tuple(volumes), delay, from_metrics)
 
 
@@ -82,7 +87,9 @@ def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_Pers
     volumes = []
     for definition in listing.definitions:
         rows = rows_of[definition.name]
-        if "DELETE" in definition.flags:  # its deletion waits for a dead node, and must not hold that node's repair
+        # LINSTOR cannot finish deleting a volume while one of its nodes is dead. Such a volume is left out, or it
+        # would hold the repair of that node.
+        if "DELETE" in definition.flags:
             users.pop(definition.name, None)
             continue
         if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
@@ -96,8 +103,11 @@ def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_Pers
     return sorted(volumes, key=lambda volume: volume.name)
 
 
-def _as_far_as_metrics_show(volume: Volume, listing: Listing) -> Volume:
-    """The metrics have no connections, so the replicas on online nodes count as connected. Each run warns of that."""
+def _fill_gaps_of_metrics(volume: Volume, listing: Listing) -> Volume:
+    """Return the volume with assumptions in place of what the metrics do not report.
+
+    The metrics have no connections, so replicas on online nodes count as connected. Each run warns of this assumption.
+    """
     online = frozenset(replica.node.name for replica in volume.replicas if replica.node.online)
     replicas = tuple(replace(replica, peers=online) if replica.node.online else replica for replica in volume.replicas)
     group = listing.group_of.get(volume.resource)
@@ -247,5 +257,5 @@ def _most_specific(*values: str | None) -> str:
     return next((value.lower() for value in values if value), "")
 
 
-def _period(value: str | None) -> int:
+def _period_seconds(value: str | None) -> int:
     return int(value) if value and value.isdecimal() else _DEFAULT_PERIOD

@@ -1,4 +1,12 @@
-"""What LINSTOR stores where, and which replicas count as copies. No I/O."""
+"""What LINSTOR stores where, and which replicas count as copies. No I/O.
+
+LINSTOR calls a volume a *resource definition*, and each of its replicas a *resource*. A *resource group* sets how many
+replicas a volume gets. A *satellite* is LINSTOR's agent on a node, and DRBD is the kernel module that keeps the
+replicas in sync.
+
+Not every replica protects the data: it may have no disk, be out of date, or be about to be removed. Here, a *copy* is a
+replica that has all the data and will keep it.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -32,6 +40,7 @@ class Satellite:
     api_tls: bool
     """Whether its controller's API needs a client certificate."""
     policy: str
+    """Its `deletionPolicy`, such as `Retain`."""
     pools: frozenset[str]
     pools_with_devices: frozenset[str]
     """The pools that have `source.hostDevices`."""
@@ -97,6 +106,7 @@ class Volume:
     """`NAMESPACE/NAME` of the claim that has or had it. Empty if there is none."""
     group: str
     wanted: int
+    """The number of copies that the volume should have."""
     replicated: bool
     """Whether it uses DRBD."""
     replicas: tuple[Replica, ...]
@@ -151,7 +161,7 @@ class State:
     balancing_delay: int
     """The longest time in seconds until balancing replaces a lost replica, unless another one is created meanwhile."""
     from_metrics: bool = False
-    """Whether the API is closed, so that this comes from the metrics and the StorageClasses."""
+    """Whether this state comes from the metrics and the StorageClasses, because the API needs a client certificate."""
 
     def command(self, arguments: str) -> str:
         """Return the command that runs LINSTOR's client in the workload cluster."""

@@ -147,16 +147,19 @@ def read_pages(
 
     `fetch(token)` returns the page for a continue token, or the first page if the token is empty. If it raises Expired,
     the list starts over.
+
+    `accept` is called with the resourceVersion of the complete list, and raises if the list is stale. `action` names
+    the request in error messages.
     """
     for _ in range(RESTARTS):
         try:
-            return _one_pass(fetch, accept, read, action, namespace)
+            return _read_from_first_page(fetch, accept, read, action, namespace)
         except Expired:
             continue
     raise Unreachable(f"{action}: the continue token expired {RESTARTS} times in a row")
 
 
-def _one_pass(
+def _read_from_first_page(
     fetch: Callable[[str], Object],
     accept: Callable[[int], None],
     read: Callable[[Object], T],
@@ -178,7 +181,7 @@ def _one_pass(
     token = ""
     tokens: set[str] = set()
     for _ in range(MOST_PAGES):
-        version, token = _one_page(fetch(token), version, add_item, action)
+        version, token = _read_page(fetch(token), version, add_item, action)
         if not token:
             accept(version)
             return rows
@@ -188,12 +191,12 @@ def _one_pass(
     raise Unreachable(f"{action}: more than {MOST_PAGES} pages")
 
 
-def _one_page(page: Object, version: int | None, add_item: Callable[[Object], None], action: str) -> tuple[int, str]:
+def _read_page(page: Object, version: int | None, add_item: Callable[[Object], None], action: str) -> tuple[int, str]:
     """Process one page and return its resourceVersion and continue token.
 
     The page is freed before the next is fetched.
     """
-    version = _same_version(page, version, action)
+    version = _require_same_version(page, version, action)
     for item in _items(page, action):
         add_item(item)
     token = page["metadata"].get("continue") or ""
@@ -202,7 +205,7 @@ def _one_page(page: Object, version: int | None, add_item: Callable[[Object], No
     return version, token
 
 
-def _same_version(page: Object, version: int | None, action: str) -> int:
+def _require_same_version(page: Object, version: int | None, action: str) -> int:
     head = page.get("metadata")
     text = head.get("resourceVersion") if isinstance(head, dict) else None
     if not isinstance(text, str) or not text.isdecimal():

@@ -11,7 +11,7 @@ from urllib3.connectionpool import HTTPConnectionPool, HTTPSConnectionPool
 from urllib3.util import create_urllib3_context, resolve_cert_reqs
 
 from guards.kube.api.endpoint import Endpoint
-from guards.shared.text import split_login
+from guards.shared.urls import split_login
 
 _PROBES = {"TCP_KEEPIDLE": 30, "TCP_KEEPALIVE": 30, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 9}
 """client-go's TCP keep-alive settings: idle seconds (under both option names), probe interval and probe count."""
@@ -65,6 +65,8 @@ def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLConte
 
 
 def _pool_classes(endpoint: Endpoint, opened: Callable[[socket.socket], None], dial: Dial) -> dict[str, Any]:
+    """Return urllib3 pool classes by URL scheme, whose connections call `dial` and `opened` for each new socket."""
+
     class Plain(HTTPConnection):
         def _new_conn(self) -> socket.socket:
             connection = dial(super()._new_conn)

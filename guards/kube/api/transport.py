@@ -21,7 +21,7 @@ from urllib3.exceptions import HTTPError
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.sockets import pools
 from guards.kube.errors import KubeError, Unreachable
-from guards.shared.text import split_login
+from guards.shared.urls import split_login
 
 _CHUNK_SIZE = 65536
 """The chunk size in bytes for reading a response body."""

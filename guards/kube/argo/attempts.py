@@ -29,6 +29,10 @@ def awaits_retry(step: Step) -> bool:
 
 
 def wake_argo(cluster: ManagementCluster, namespace: str, step: Step) -> None:
-    """Withdraw the progress estimate of the step's pod if that was lost. The write makes Argo look at the Workflow."""
+    """Make Argo reconcile the Workflow now if the step's pod was lost, so that the step is retried soon.
+
+    Any write to the pod's WorkflowTaskResult has that effect. This one resets the pod's progress estimate, which is
+    obsolete anyway.
+    """
     if text(step.node, "phase") in FAILED and step.node.get("taskResultSynced") is False:
         count_as_one(cluster, namespace, text(step.node, "id"))

@@ -1,4 +1,9 @@
-"""Tell from a run's Workflow why the run has ended. Whatever is not known to be harmless is a failure."""
+"""Tell from a run's Workflow why the run has ended. Whatever is not known to be harmless is a failure.
+
+The backstop may continue a rollout after an accident, such as a lost pod or a Workflow that grew too large to store. It
+must never continue after an operator's stop or a real failure. Argo's phase does not tell these apart, so this module
+looks for signs of a stop or a failure first, and only then for an accident.
+"""
 
 import re
 from datetime import datetime
@@ -29,7 +34,7 @@ def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, e
         return Ending.STOPPED
     if result is not None and result.exit is Exit.DONE:
         return Ending.CHANGED if result.decision is Decision.SUPERSEDED else Ending.SUCCEEDED
-    if _hides_a_failure(workflow, ended_at):
+    if _needs_a_person(workflow, ended_at):
         return Ending.FAILED
     # A pod can be lost just after it has stored its verdict.
     if stored and stored.run == text(workflow, "metadata", "uid") and stored.exit in (Exit.REFUSED, Exit.TIMED_OUT):
@@ -44,9 +49,12 @@ def ending_of(workflow: Object, result: Result | None, stored: LastRun | None, e
     return Ending.FAILED
 
 
-def _hides_a_failure(workflow: Object, ended_at: datetime) -> bool:
-    """Return whether the run has met something that needs a person, even if no pod was there to report it."""
-    if any(run.failure for run in hook_runs(nodes_by_id(workflow))):
+def _needs_a_person(workflow: Object, ended_at: datetime) -> bool:
+    """Return whether a hook has failed, an approval was rejected, or the run has reached its deadline.
+
+    The step that would report this may have lost its pod, which alone would look like an accident.
+    """
+    if any(hooks.failure for hooks in hook_runs(nodes_by_id(workflow))):
         return True
     approval = suspensions.requested(workflow)
     if approval and approval.rejected:
@@ -58,6 +66,7 @@ def _hides_a_failure(workflow: Object, ended_at: datetime) -> bool:
 
 
 def _ending_of_verdict(result: Result) -> Ending:
+    """Classify the result of a step that has itself decided to end the run."""
     if result.exit is not Exit.REFUSED:
         return Ending.FAILED
     cause, *others = result.findings

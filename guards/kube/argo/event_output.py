@@ -1,4 +1,8 @@
-"""Read the parameters of one Argo node, and decode its `events` output."""
+"""Read the parameters of one Argo node, and decode its `events` output.
+
+Each step stores what it saw as a JSON list in that output, so that the history of a run outlives its pods. An entry's
+`type` selects its class. The last entry is the `end` event, with the exit code and the status message.
+"""
 
 import json
 from datetime import datetime
@@ -12,7 +16,7 @@ from guards.kube.fields import items, text
 from guards.kube.ports import Object
 from guards.output.event_log import OUTPUT
 
-_TYPES = {event_class.type: event_class for event_class in get_args(Event)}
+_EVENT_CLASSES = {event_class.type: event_class for event_class in get_args(Event)}
 
 
 def output(node: Object, name: str) -> str:
@@ -57,7 +61,7 @@ def _rows(node: Object) -> list[Any]:
 
 
 def _decode(rows: list[Any]) -> list[Event]:
-    known_rows = [row for row in rows if str(row.get("type")) in _TYPES]
+    known_rows = [row for row in rows if str(row.get("type")) in _EVENT_CLASSES]
     try:
         events = [_adapter(row["type"]).validate_python(row) for row in known_rows]
     except ValidationError:
@@ -74,4 +78,4 @@ def _lacks_time_zone(event: Event) -> bool:
 
 @cache
 def _adapter(name: str) -> TypeAdapter[Event]:
-    return TypeAdapter(_TYPES[name])
+    return TypeAdapter(_EVENT_CLASSES[name])

@@ -11,6 +11,7 @@ from guards.shared.naming import LOCK_NAMESPACE
 
 
 def _holders(workflow: Object, state: str, namespace: str, cluster: str) -> list[str]:
+    """Return the holders of the cluster's mutex that the Workflow lists under `state`: `holding` or `waiting`."""
     key = f"{LOCK_NAMESPACE}/Mutex/{namespace}/{cluster}"
     rows = items(workflow, "status", "synchronization", "mutex", state)
     return [text(row, "holder") for row in rows if text(row, "mutex") == key]
@@ -22,7 +23,7 @@ def holds(workflow: Object, namespace: str, cluster: str) -> bool:
 
 
 def awaited_holder(workflow: Object, namespace: str, cluster: str) -> str:
-    """Return the Workflow for whose hold on the mutex this one waits, as NAMESPACE/NAME. Empty if there is none."""
+    """Return the NAMESPACE/NAME of the Workflow that holds the mutex while `workflow` waits for it, or else ""."""
     holders = _holders(workflow, "waiting", namespace, cluster)
     if not holders:
         return ""
@@ -35,7 +36,7 @@ def held_around(workflow: Object, node_name: str, namespace: str, cluster: str) 
         node_id = holder.split("/")[2:]
         if not node_id:
             return True
-        # A template in a parallel branch releases the mutex by itself.
+        # Only a template that encloses the node counts. One in a parallel branch can release the mutex earlier.
         outer = text(nodes_by_id(workflow).get(node_id[0], {}), "name")
         if outer and (node_name == outer or node_name.startswith((f"{outer}.", f"{outer}[", f"{outer}("))):
             return True

@@ -1,4 +1,9 @@
-"""Read a Workflow's Argo nodes, and group them into the run's steps and their attempts."""
+"""Read a Workflow's Argo nodes, and group them into the run's steps and their attempts.
+
+An *Argo node* is an entry of `status.nodes`, and has nothing to do with a Kubernetes Node. A step can be *executed*
+several times in one run, for example again after a suspension. Each execution has a node of type Retry, and below it a
+node of type Pod for each *attempt*.
+"""
 
 import base64
 import gzip
@@ -33,6 +38,7 @@ class Step:
     node: Object = field(default_factory=dict, compare=False, repr=False)
     """The Workflow node of the step's last attempt."""
     pods: int = field(default=0, compare=False)
+    """The number of pods that Argo has started for this execution of the step."""
 
 
 def queue_nodes(nodes: Iterable[Object]) -> list[Object]:

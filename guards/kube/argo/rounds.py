@@ -1,4 +1,14 @@
-"""Read the state of the rounds, and the results of their hooks, from a Workflow's status."""
+"""Read the state of the rounds, and the results of their hooks, from a Workflow's status.
+
+A round is the group of Argo steps for one machine. Argo runs the round's hooks in pods of their own, so the supervising
+step learns their results only by polling the Workflow. The Argo nodes are nested like this, and a node's `boundaryID`
+names the Steps node that contains it:
+
+    machine                   a Steps node, with the round's number as an input
+      after-machine           a Steps node: the group of hooks of one phase
+        smoke-test            one hook
+          smoke-test(0)       the pod of its first attempt
+"""
 
 import json
 import re

@@ -10,7 +10,10 @@ from guards.kube.ports import Object
 
 
 def as_stop(workflow: Object, result: Result) -> Result:
-    """Return the result in the words of a stop, if that is what has ended the run. The exit code stays."""
+    """Return the result with a message that says that the run was stopped, if it was. The exit code does not change.
+
+    Argo stops a run by ending its pods, so the step's own result reads like an interruption or an internal error.
+    """
     if result.is_stop:  # preflight labels it as a refusal
         return replace(result, sentence=result.sentence.removeprefix(f"{result.label}: "), label="")
     shutdown = text(workflow, "spec", "shutdown")

@@ -1,4 +1,8 @@
-"""Read from a run's Workflow who has started it, and with which arguments."""
+"""Read from a run's Workflow who has started it, and with which arguments.
+
+The Lease records both. The backstop uses them to decide whether it may continue an interrupted rollout, and to give the
+new run the same arguments.
+"""
 
 from guards.core.request_record import Origin, Submission
 from guards.kube.fields import annotation, at, created, items, label, required, text
@@ -6,8 +10,10 @@ from guards.kube.ports import Object
 from guards.parameters import ASKED, OF_ONE_RUN
 from guards.shared.naming import BY_A_WORKFLOW, BY_THE_BACKSTOP, ENTRYPOINT, SUBMITTED_BY, WORKFLOW_TEMPLATE
 
-_SET_FOR_A_PERSON = ("workflows.argoproj.io/resubmitted-from-workflow", "workflows.argoproj.io/creator")
+_MANUAL_LABELS = ("workflows.argoproj.io/resubmitted-from-workflow", "workflows.argoproj.io/creator")
+"""The labels that Argo adds when a person submits or resubmits a Workflow."""
 _REPEATABLE = frozenset(knob.name for knob in ASKED if knob.name not in OF_ONE_RUN)
+"""The parameters that carry over to a run which continues this one."""
 
 
 def submission_of(workflow: Object, generation: str) -> Submission:
@@ -32,7 +38,7 @@ def origin_of(workflow: Object, generation: str) -> Origin:
     """
     submitter = annotation(workflow, SUBMITTED_BY) or ""
     # Resubmit copies the annotations and the arguments, but generates the name.
-    is_by_hand = text(workflow, "metadata", "generateName") or any(label(workflow, key) for key in _SET_FOR_A_PERSON)
+    is_by_hand = text(workflow, "metadata", "generateName") or any(label(workflow, key) for key in _MANUAL_LABELS)
     if not is_by_hand:
         if submitter == BY_THE_BACKSTOP:
             return Origin.BACKSTOP

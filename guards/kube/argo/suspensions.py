@@ -1,4 +1,12 @@
-"""Read a Workflow's suspensions: what it is waiting for, and which approvals operators gave by resuming it."""
+"""Read a Workflow's suspensions: what it is waiting for, and which approvals operators gave by resuming it.
+
+To ask for approval, a run starts an Argo Suspend node, and beside it the `wait` step, which keeps watching the cluster.
+An operator approves by resuming the Workflow, which makes the node succeed. The node's input `key` says what was
+approved.
+
+A node that has succeeded is not always an approval: the `wait` step can end it to cancel the request, and `argo
+resubmit --memoized` copies it from another run.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime

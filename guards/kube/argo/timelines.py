@@ -13,6 +13,7 @@ from guards.kube.fields import created, text
 from guards.kube.ports import Object
 
 _STAMPED = re.compile(r"(\d\d)-(\d\d) (\d\d):(\d\d):(\d\d) (.*)")
+"""A stored log line: `MM-DD HH:MM:SS TEXT`, in UTC and without the year."""
 OUTPUT = "timeline"
 NOTHING = "(no timeline: Argo collects no outputs of a pod that was killed; its log has them, while the pod is there)"
 

@@ -1,4 +1,7 @@
-"""List the runs that have not ended, for all Clusters with one request."""
+"""List the runs that have not ended, for all Clusters with one request.
+
+The backstop uses this list to see which Clusters already have a run, and whether that run has stalled.
+"""
 
 from contextlib import suppress
 
@@ -17,12 +20,13 @@ SELECTOR = f"{MARK}cluster,workflows.argoproj.io/completed!=true"
 def unfinished_runs(cluster: ManagementCluster, namespace: str) -> dict[str, list[UnfinishedRun]]:
     """Return the runs by the NAMESPACE/NAME of their Cluster."""
     runs: dict[str, list[UnfinishedRun]] = {}
-    for name, run in filter(None, cluster.list(WORKFLOW, namespace, SELECTOR, _read)):
+    for name, run in filter(None, cluster.list(WORKFLOW, namespace, SELECTOR, _parse_run)):
         runs.setdefault(name, []).append(run)
     return runs
 
 
-def _read(workflow: Object) -> tuple[str, UnfinishedRun] | None:
+def _parse_run(workflow: Object) -> tuple[str, UnfinishedRun] | None:
+    """Return the NAMESPACE/NAME of the Workflow's Cluster and the run, or None if the Workflow has ended."""
     phase = text(workflow, "status", "phase") or "Pending"
     if phase not in ("Pending", "Running"):
         return None

@@ -1,7 +1,8 @@
 """Find out why a Workflow's pod cannot start.
 
-Argo shows no cause for a volume that cannot be mounted, and replaces any other when the pod's deadline has passed.
-The pod's Events keep it.
+If a pod's volume cannot be mounted, Argo shows no cause. It does show other causes, such as a failed image pull, but
+overwrites them with a timeout message at the pod's deadline. The pod's Kubernetes Events still have the cause, so this
+module copies it from there.
 """
 
 import re
@@ -23,6 +24,7 @@ T = TypeVar("T")
 CANNOT_START = "its pod cannot start: "
 _TIMED_OUT = re.compile(r"^timeout$|(specified|exceeded its) deadline")
 _HOOK = re.compile(rf"\.({'|'.join(PHASES)})\[\d+\]\.([a-z0-9-]+)")
+"""Captures the phase and the hook in an Argo node's name, as in `.after-machine[0].smoke-test`."""
 _STARTING = ("", "PodInitializing", "ContainerCreating")
 _POD_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
 _CONTAINER_FAILURES = ("Failed", "InspectFailed", "ErrImageNeverPull")
@@ -40,9 +42,10 @@ class _Event(NamedTuple):
 
 
 def with_causes(cluster: Lister | None, workflow: Object, wanted: Callable[[Object], bool]) -> Object:
-    """Return the Workflow, with CANNOT_START and the cause as the message of each `wanted` node whose pod has one.
+    """Return the Workflow with the cause in the message of each Argo node whose pod cannot start.
 
-    Events are listed only if such a pod is pending or has timed out. Without them, Argo's own message must do.
+    `wanted` selects the nodes to examine. Events are listed only if one of their pods is pending or has timed out. If
+    `cluster` is None or the list fails, Argo's own message is used as the cause.
     """
     nodes = nodes_by_id(workflow)
     suspects = {key: node for key, node in nodes.items() if _may_not_have_started(node) and wanted(node)}
@@ -62,7 +65,7 @@ def with_causes(cluster: Lister | None, workflow: Object, wanted: Callable[[Obje
 
 def _cause(node_id: str, node: Object, events: list[_Event]) -> str:
     """Return the most detailed warning that still applies to the node's pod, or else Argo's message."""
-    name, _, number = node_id.rpartition("-")  # a pod's name may have the template's between these
+    name, _, number = node_id.rpartition("-")  # the pod is named NAME-NUMBER or NAME-TEMPLATE-NUMBER
     pod_events = [event for event in events if event.pod.startswith(name) and event.pod.endswith(f"-{number}")]
     argo_message = text(node, "message") if text(node, "phase") == "Pending" else ""
     return max(_unresolved_warnings(pod_events), key=len, default=argo_message)
@@ -77,7 +80,10 @@ def is_failed_hook(node: Object) -> bool:
 
 
 def unscheduled_hook(workflow: Object, nodes: Object, now: datetime) -> str:
-    """Describe a hook whose pod has no Node after its timeout, which only a kubelet enforces. Empty if none has."""
+    """Describe a hook whose pod is still unscheduled after the hook's timeout. Empty if there is none.
+
+    The kubelet enforces that timeout, so a pod that never gets a Node would not fail by itself.
+    """
     spec = mapping(workflow, "status", "storedWorkflowTemplateSpec")
     templates = {text(template, "name"): template for template in items(spec, "templates")}
     for node in nodes.values():
@@ -112,7 +118,7 @@ def _event(item: Object) -> _Event:
 
 
 def _unresolved_warnings(events: list[_Event]) -> Iterable[str]:
-    """Yield the warnings about a step of starting a pod that it has not got past since."""
+    """Yield a pod's warnings, except those that it has overcome, such as FailedScheduling once it is scheduled."""
     started = {event.container for event in events if event.reason == "Started"}
     pulled = {event.container for event in events if event.reason == "Pulled"}
     scheduled = any(event.reason == "Scheduled" for event in events)

@@ -1,4 +1,11 @@
-"""Determine a run's result in its exit handler, from the status of the Argo Workflow's nodes."""
+"""Determine a run's result in its exit handler, from the status of the Argo Workflow's nodes.
+
+Argo knows only which steps have failed. `judge` finds what has ended the run, and recovers its exit code, causes and
+remedies. It looks at the queue for `maxConcurrentClusters`, the trial starts of the hooks, our own steps and the user's
+added steps, in this order. A failure of the `afterRollout` hooks is added to any result.
+
+A step that is still running asks `why_not_running` whether its Workflow has been stopped or suspended.
+"""
 
 import re
 from dataclasses import replace
@@ -102,20 +109,20 @@ def _failed_trials(workflow: Object) -> Result | None:
 def with_after_rollout(workflow: Object, result: Result) -> Result:
     """Return the run's result, with a failure added if the `afterRollout` hooks failed or could not be started."""
     nodes = nodes_by_id(workflow)
-    failures = [run.failure for run in hook_runs(nodes) if run.phase is Phase.AFTER_ROLLOUT and run.failure]
+    failures = [hooks.failure for hooks in hook_runs(nodes) if hooks.phase is Phase.AFTER_ROLLOUT and hooks.failure]
     conclusions = (node for node in nodes.values() if template_of(node) == CONCLUDE)
     if any(text(node, "type") == "Retry" and text(node, "phase") in FAILED for node in conclusions):
         failures.append(f"the {Phase.AFTER_ROLLOUT} hooks could not be started")
     if not failures:
         return result
-    failure = Finding("hook", failures[0], remedies=(_read_logs(workflow),))
+    failure = Finding("hook", failures[0], remedies=(_logs_remedy(workflow),))
     if result.exit is Exit.DONE:
         failure = replace(failure, text=f"{result.sentence}; but {failure.text}", gist=failure.text)
         return Result.failed(Exit.REFUSED, failure)
     return result.adding(replace(failure, text=f"also, {failure.text}"))
 
 
-def _read_logs(workflow: Object) -> Remedy:
+def _logs_remedy(workflow: Object) -> Remedy:
     logs = f"argo logs -n {text(workflow, 'metadata', 'namespace')} {text(workflow, 'metadata', 'name')}"
     return inspection("find the cause and fix it", logs)
 
@@ -134,7 +141,7 @@ def _added_step_failure(workflow: Object) -> Result | None:
         return None
     message = text(node, "message") or "no message"
     cause = f"step {text(node, 'displayName')} ended as {text(node, 'phase')}: {message}"
-    return _failure_result(Exit.BUG, cause, _read_logs(workflow))
+    return _failure_result(Exit.BUG, cause, _logs_remedy(workflow))
 
 
 def without_slot(workflow: Object) -> Result | None:

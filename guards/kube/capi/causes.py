@@ -27,6 +27,7 @@ _SCALING = re.compile(
     r"^Scaling (up|down)( from \d+ to \d+ replicas| control plane to \d+ replicas \(actual \d+\))?"
     r"( (is|would be) blocked( because)?)?:?"
 )
+"""The start of a scaling message, such as `Scaling up from 2 to 3 replicas is blocked because:`. The cause follows."""
 
 _LITERAL = re.compile(
     r"""
@@ -37,7 +38,9 @@ _LITERAL = re.compile(
     re.VERBOSE | re.IGNORECASE,
 )
 _LONG_WORD = re.compile(r"[\w+/=.-]{16,}")
+"""A word that is long enough to be a key or a token. It is redacted unless it looks like a field path."""
 _FIELD_NAME = re.compile(r"|-|\d{1,3}|v1alpha1|[A-Za-z][a-z]{1,15}([A-Z][a-z]{2,15}){0,4}([A-Z]{2,4}s?)?")
+"""One segment of a field path: a list index, `v1alpha1`, or a name in camel case such as `certSANs`."""
 
 
 def redacted(message: str) -> str:

@@ -13,6 +13,7 @@ from guards.shared.labels import Selector
 DEFAULT_STARTUP = timedelta(minutes=10)
 """Cluster API's default node startup timeout, which applies if the field is absent."""
 _LOST_IN_A_REBOOT = ("Ready", "NodeReady", "NodeHealthy")
+"""The conditions that cease to be True while a machine reboots."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +47,7 @@ def _unhealthy_timeouts(item: Object, version: str) -> Iterator[timedelta]:
             yield go_duration(item, duration, (*checks, "timeout"))
         else:
             yield seconds(row, "timeoutSeconds") or timedelta(0)
-    for row in items(item, *checks, "unhealthyExpressions"):  # CEL is not evaluated, so it may hold at once
+    for row in items(item, *checks, "unhealthyExpressions"):  # not evaluated here, so assume that they match at once
         if any(name in str(row) for name in _LOST_IN_A_REBOOT):
             yield timedelta(0)
 

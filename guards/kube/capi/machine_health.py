@@ -1,4 +1,9 @@
-"""Read the health of a Machine and its Node from the Machine's conditions, and detect a stale status."""
+"""Read the health of a Machine and its Node from the Machine's conditions, and detect a stale status.
+
+Ready=Unknown can mean that the Node is down, or only that Cluster API cannot reach the workload cluster. In the second
+case the Node is *unseen*. A status is *stale* if the Node is unseen, or if Cluster API has not yet reconciled the
+Machine's current generation. A stale status does not show whether the machine works now.
+"""
 
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -24,7 +29,10 @@ UNSEEN_REASONS = {"ConnectionDown", "InternalError", "InspectionFailed"}
 _DELETION_HEALTH = ("NodeHealthy", "HealthCheckSucceeded")
 
 AT_ONCE = timedelta(seconds=10)
-"""A time in which no Node can become Ready, receive data and fail again."""
+"""Two timestamps that are at most this far apart count as the same moment.
+
+The period is too short for a Node to become Ready, receive data and fail again.
+"""
 
 
 @dataclass(frozen=True, slots=True)

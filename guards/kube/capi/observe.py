@@ -59,8 +59,12 @@ class Observer:
     clock: Clock
     parameters: Parameters
     readings: Callable[[], Mapping[Check, Reading]] = dict
+    """A function that returns the latest result of each of the user's checks."""
     shared_health_checks: dict[str, list[HealthCheckRow]] | None = field(default=None, kw_only=True)
-    """A cache by namespace, for a caller that polls many Clusters once each. No label selects those of one Cluster."""
+    """A cache of MachineHealthChecks by namespace, for a caller that polls many Clusters once each.
+
+    No label selects the MachineHealthChecks of one Cluster, so each Observer would otherwise list the same objects.
+    """
     pace: Pace = field(init=False)
     """The rate limiter for polls that are triggered by watch events.
 

@@ -1,4 +1,9 @@
-"""Read what a deleting Machine waits for."""
+"""Read what a deleting Machine waits for.
+
+Cluster API deletes a Machine in stages: pre-drain hooks, the drain, the detachment of volumes, pre-terminate hooks, and
+then the infrastructure and bootstrap objects. The reason of the Deleting condition names the current stage. These hooks
+are Cluster API's own: annotations that hold the deletion until their owner removes them.
+"""
 
 import re
 
@@ -15,8 +20,9 @@ _HOOKS = {
 }
 """The prefix of the annotations that hold a deletion, by the reason of the Deleting condition."""
 _STAGES = ("waitForPreDrainHook", "nodeDrain", "waitForNodeVolumeDetach", "waitForPreTerminateHook")
+"""The stages whose start time is recorded in `status.deletion`."""
 _PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*)*")
-"""A providerID that consists of object names. It is free text, and no other may end up in a printed command."""
+"""A providerID that consists only of object names, and so is safe in a command that an operator will copy."""
 
 
 def read_teardown(item: Object, deleting: Condition) -> Teardown:

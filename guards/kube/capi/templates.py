@@ -83,10 +83,8 @@ def _normalize_patches(value: Any) -> Any:
 def _normalize_patch(entry: Any) -> Any:
     if not isinstance(entry, dict):
         return entry
-    return [
-        _without_empty_fields(entry),
-        _canonical(entry.get("value")),
-    ]  # absent is null: Go keeps no bytes for either
+    # An absent `value` equals null, because the provider's Go struct stores both as no bytes.
+    return [_without_empty_fields(entry), _canonical(entry.get("value"))]
 
 
 def _empty_paths(value: Any, path: str) -> Iterator[str]:

@@ -1,6 +1,16 @@
 """Serialize the LeaseState to Lease annotations and back.
 
 Unreadable data raises Malformed, and never counts as empty.
+
+Each annotation holds JSON:
+
+    budget         the finished reboots and deletes, which count against `maxRemediations`
+    intent         those that are recorded, but not finished yet
+    outcome        the result of the last run
+    progress       the RunState, from which a restarted pod continues
+    pace           how long replacements have taken, for estimates
+    last-copies    the machines that may have the last copy of some data
+    request        what the last run was asked to do
 """
 
 import json
@@ -128,8 +138,8 @@ def _dump(schema: Any, value: Any) -> str:
 
 def lease_state_of(lease: Object) -> LeaseState:
     """Parse the state from a Lease's annotations. Raise Malformed with the invalid annotation and how to fix it."""
-    intents: tuple[RemediationRecord, ...] = _acts(lease, INTENT)
-    acts = (*_acts(lease, BUDGET), *intents)
+    intents: tuple[RemediationRecord, ...] = _remediation_records(lease, INTENT)
+    acts = (*_remediation_records(lease, BUDGET), *intents)
     _require_unique(lease, INTENT, intents)
     _require_unique(lease, BUDGET, acts)
     progress: dict[str, Any] = _load(lease, PROGRESS, dict[str, Any]) or {}
@@ -169,7 +179,7 @@ def _paces(lease: Object) -> dict[str, Pace]:
         return {}
 
 
-def _acts(lease: Object, key: str) -> tuple[RemediationRecord, ...]:
+def _remediation_records(lease: Object, key: str) -> tuple[RemediationRecord, ...]:
     return _load(lease, key, tuple[RemediationRecord, ...]) or ()
 
 

@@ -163,7 +163,8 @@ class LeaseLock:
         body = self._renewal_body(self._lease)
         due = lease_state.progress.suspended_until if lease_state.progress else None
         if due:
-            # The alerts take an old renewTime for an unattended rollout, and a suspended run has no pod to renew it.
+            # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
+            # Lease, so renewTime is set ahead to the end of the suspension.
             body["spec"]["renewTime"] = f"{due.astimezone(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         for key, value in annotations(lease_state).items():
             _set_annotation(body, key, value)
@@ -174,7 +175,7 @@ class LeaseLock:
             self._reread()
             if not differs_only_in_request(before, self._lease):
                 raise Conflict(f"Lease {self._name} was modified concurrently") from None
-            self.write(lease_state)  # `stop` and the backstop write that annotation without holding the Lease
+            self.write(lease_state)  # only the request record has changed, which `stop` and the backstop may write
         self._lease_state = lease_state
 
     def confirm(self) -> bool:

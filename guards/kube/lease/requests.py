@@ -24,7 +24,7 @@ Change = Callable[[RequestRecord], RequestRecord]
 
 def read_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
     """Return the record, which is empty if there is none. Raises KubeError and Unreadable."""
-    return _parse_record(_lease(cluster, parameters))
+    return _parse_record(_stored_or_new_lease(cluster, parameters))
 
 
 def change_record(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
@@ -36,7 +36,7 @@ def change_record(cluster: ManagementCluster, parameters: Parameters, change: Ch
 
 
 def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Change) -> RequestRecord:
-    lease = _lease(cluster, parameters)
+    lease = _stored_or_new_lease(cluster, parameters)
     before = _parse_record(lease)
     after = change(before)
     if after == before:
@@ -50,7 +50,7 @@ def _change_once(cluster: ManagementCluster, parameters: Parameters, change: Cha
     return after
 
 
-def _lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
+def _stored_or_new_lease(cluster: ManagementCluster, parameters: Parameters) -> Object:
     """Return the stored Lease, or else a new one without a holder."""
     namespace = parameters.cluster_namespace
     name = lease_name(parameters.cluster_name)

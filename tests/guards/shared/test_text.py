@@ -5,7 +5,8 @@ from datetime import timedelta
 import pytest
 
 from guards.shared.durations import format_duration, go_seconds, parse_duration
-from guards.shared.text import cut, printable, split_login
+from guards.shared.text import cut, printable
+from guards.shared.urls import split_login
 
 
 @pytest.mark.parametrize(

@@ -53,6 +53,7 @@ class State:
     """The infrastructure template of the control plane's machines."""
     etcd_healthy: bool = False
     held_up: tuple[str, ...] = ()
+    """A message for each health condition of the control plane that reports a problem."""
     blocked: str = ""
     """The reason that the control-plane provider gives for being unable to create or remove a Machine.
 
@@ -70,6 +71,7 @@ class State:
     """Whether the provider reports machines that are not up to date."""
     external_etcd: bool = False
     rotates_before: timedelta = timedelta(0)
+    """How long before its certificates expire the provider replaces a machine. Zero if it does not."""
 
 
 @dataclass(frozen=True, slots=True)
