@@ -1,4 +1,8 @@
-"""The storage step's clients for the workload cluster, from the kubeconfigs that `connect` stores."""
+"""The storage step's clients for the workload cluster, from the kubeconfigs that `connect` stores.
+
+`capi-rollout connect` creates a read-only account, and a separate one for each storage system that a step must change.
+Each account has a Secret, with one kubeconfig for each cluster.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -18,6 +22,7 @@ from guards.storage.steps import Refused
 @dataclass(frozen=True, slots=True)
 class Accounts:
     values: Mapping[str, str]
+    """The values that the run passes to a hook. `cluster` and `namespace` select the kubeconfig."""
     secrets: Secrets
     folder: Path
     """Where the certificates are written."""
@@ -49,6 +54,7 @@ class Accounts:
                     raise self.refusal(f"{self._source(secret)} may not {verb} {resource} in {scope}")
 
     def refusal(self, cause: str) -> Refused:
+        """Return an error that ends the step without retries, and tells the user to connect the cluster again."""
         connect = cli_hint("connect", self.values["cluster"], self.values["namespace"])
         return Refused(cause, final=True, command=connect)
 

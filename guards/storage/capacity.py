@@ -1,6 +1,8 @@
 """The rule that a replacement stays open until the storage has its capacity back. No I/O.
 
-Health does not show a successor without disks: with enough other hosts, a system heals onto those.
+Suppose that a successor's disks are never put to use. With enough other hosts, the storage system rebuilds its copies
+there and reports good health. The rollout would continue, and lose another host's disks with every machine. So the step
+after a machine also counts the disks, or their equivalent, and compares that with the expected number.
 """
 
 from collections.abc import Iterable, Mapping
@@ -56,6 +58,7 @@ def shortage(
 
 
 def _accepted_count(annotation: str, machine: str) -> int | None:
+    """Return the COUNT of an annotation `MACHINE:COUNT`, or None if it is malformed or names another machine."""
     # A Node object can outlive its machine, so the annotation names the replacement that it is for.
     annotated_machine, _, count = annotation.rpartition(":")
     if annotated_machine == machine and count.isdecimal():

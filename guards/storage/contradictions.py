@@ -1,4 +1,8 @@
-"""Where a `storage` entry contradicts how machines are removed. The rules are the same for every system. No I/O."""
+"""Find where a `storage` entry of rollout.yaml contradicts how machines are really removed. No I/O.
+
+An entry states whether the disks are wiped or kept, and assumes that each machine is drained and leaves with a permit.
+The providers, remediation or a MachineHealthCheck can make that untrue. The rules are the same for every system.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -44,11 +48,13 @@ BY_SIDERO = Erasure(Disks.WIPED, "Sidero erases every disk of a host")
 
 
 def contradictions(entry: Entry, circumstances: Circumstances) -> Iterator[Contradiction]:
+    """Yield each way in which the removal of one machine with data would contradict the entry."""
     erasure = circumstances.erasure
     if erasure and erasure.disks is not entry.disks:
         text = f"the {entry.kind} entry has disks: {entry.disks}, but {erasure.text}"
         correct = safe(f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`")
-        # `kept` turns off rules that protect the data. `wiped` is right if the successor gets another host.
+        # A wrong `kept` holds the machine, because it turns off rules that protect the data. `wiped` only warns: even
+        # if nothing erases the old disks, it is correct when the successor gets another host.
         holds = entry.disks is Disks.KEPT
         yield Contradiction(f"{entry.kind}/{entry.disks}", text, (correct, *erasure.remedies), holds)
     if not circumstances.is_drained and (effect := profile_of(entry).without_drain):

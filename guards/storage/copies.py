@@ -1,4 +1,8 @@
-"""What a storage system knows about the data on each Node."""
+"""The types in which every storage system reports where its data is, and the functions that ask a system.
+
+`copies_of` is called before a permit, to learn which Nodes must not be removed. `lost_by` is called later, before a
+host whose Machine is gone is rebooted to be wiped.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -37,20 +41,24 @@ class Shortage:
     text: str
     """The object and what it lacks, in the system's own terms."""
     look: Remedy
+    """How the operator can investigate or end the shortage."""
 
 
 @dataclass(frozen=True, slots=True)
 class Copies:
+    """What one storage system reports to the preconditions."""
+
     covered: frozenset[str] = frozenset()
     """The claims, as `NAMESPACE/NAME`, whose node-local volumes this system looks after."""
     last: tuple[LastCopy, ...] = ()
+    """The reasons to hold Nodes: last copies, and settings under which a replacement could not finish."""
     lifted: frozenset[str] = frozenset()
     """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the operator lifts during a drain.
 
     Unlike `Profile.waivers`, they are exact, for a system whose budgets no pattern can tell from others.
     """
     missing: tuple[Shortage, ...] = ()
-    """It is only reported. The checks hold the rollout."""
+    """The data that lacks a copy. This is for reports only, because the health checks already hold the rollout."""
     unchecked: tuple[tuple[str, str], ...] = ()
     """The name of each object that `storage-setup` lacks the right to read, and what is therefore unknown."""
     warnings: tuple[tuple[str, str], ...] = ()

@@ -1,4 +1,11 @@
-"""What a storage step's pod does: read its values, open its clients, run, and report to Argo."""
+"""What a storage step's pod does: read its values, open its clients, run, and report to Argo.
+
+A storage step is a built-in hook. Its pod is started with one of three verbs:
+
+- A phase, such as `beforeMachine`, does that phase's work (`sequence`).
+- TRIAL followed by a phase only tries the step, with the read-only account (`trial`).
+- ACCESS only verifies the accounts, so that a missing permission is found before the machine goes.
+"""
 
 import base64
 import threading
@@ -79,6 +86,7 @@ class Pod:
             return tried(entry, phase, Accounts(values, mounted(self.secrets), Path(folder), self.sleep), _log)
 
     def _run(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
+        """Verify the permissions, run the phase and return the hook's result. With `only_access`, only verify."""
         profile = profile_of(entry)
         changer_secret = storage_secret(entry.kind)
         if phase not in profile.steps:

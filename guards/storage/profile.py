@@ -1,4 +1,8 @@
-"""What a `storage` entry expands to."""
+"""What a `storage` entry of rollout.yaml expands to.
+
+One line such as `{kind: rook, disks: wiped}` stands for health checks, hooks, waivers and permissions in the workload
+cluster. Each system's `profile` module returns them as a `Profile`.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,7 +16,7 @@ from guards.shared.workload_access import Grant
 STEP_READS = (Grant("", ("nodes",), ("get",)),)
 """What the read-only account needs for any system that has steps."""
 TIME_TO_END = 180
-"""The seconds between a step's patience and its hook's timeout, for starting the pod and undoing a preparation."""
+"""The seconds by which a hook's timeout exceeds `patience`, for starting the pod and undoing a preparation."""
 
 
 @dataclass(frozen=True, slots=True)

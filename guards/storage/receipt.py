@@ -1,4 +1,9 @@
-"""The result of the step before a machine: a system's record, bound to the entry, the Machine and its Node."""
+"""The receipt, which carries what a storage system had on a machine from the step before it to the step after it.
+
+The `beforeMachine` step returns the receipt as its result. The run stores that text, and passes it to the
+`afterMachine` step as the value `prepared`. That step may destroy what the receipt lists, so the receipt also names its
+`storage` entry, cluster, Machine and Node, and is rejected for any other.
+"""
 
 import base64
 import json
@@ -76,7 +81,10 @@ def _parsed(text: str) -> Receipt:
 
 
 def other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
-    """Return the receipts of the replacement's other machines that had data."""
+    """Return the receipts of the replacement's other machines that had data.
+
+    A replacement has several machines if a successor did not work, and was replaced in turn.
+    """
     receipts = []
     for text in json.loads(values.get(OTHERS) or "[]"):
         try:

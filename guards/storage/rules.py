@@ -1,4 +1,9 @@
-"""The rules that all storage systems share: when the copies on a removed machine may be discarded. No I/O."""
+"""The rules that all storage systems share: when the copies on a removed machine may be discarded. No I/O.
+
+To *discard* a copy is to make the storage system forget it, for example by purging a Ceph OSD. That cannot be undone,
+so the Machine must be gone, its Node must have stopped, and any successor must be Ready. A grace period follows, in
+which a disk that has survived after all can reappear. Each system then applies further rules of its own.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -30,7 +35,10 @@ class Nodes:
 
 
 def may_return(entry: Entry, values: Mapping[str, str]) -> bool:
-    """Return whether the machine's disks are expected back, so that nothing is ever discarded."""
+    """Return whether the machine's disks are expected back, so that nothing is ever discarded.
+
+    That is so with `disks: kept`, and after an in-place update, in which the machine is its own successor.
+    """
     return entry.disks is not Disks.WIPED or values["successor"] == values["machine"]
 
 
@@ -56,7 +64,10 @@ def objection(entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: 
 
 
 def _still_runs(receipt: Receipt, node: NodeState | None, *, is_successor: bool) -> bool:
-    """Return whether the Node that now has the old name may be the old machine."""
+    """Return whether the Node that now has the old name may be the old machine.
+
+    `is_successor` says that the successor's Node has the same name as the old one.
+    """
     if node is None or not node.reports:
         return False
     is_new_object = node.uid != receipt.node_uid

@@ -1,4 +1,12 @@
-"""The storage step: it calls a system's functions in the order, and under the rules, that all systems share."""
+"""The storage step: it calls a system's functions in the order, and under the rules, that all systems share.
+
+- Before a machine, it records what the system keeps on the Node, prepares the system, and returns a `Receipt`.
+- After the machine, it discards the recorded copies if the disks were wiped, or else waits for them to return. It then
+  waits until the successor provides the same capacity, and *releases* the system, which undoes the preparation.
+- After the rollout, it releases whatever is still prepared.
+
+A function that cannot proceed yet raises Refused, and is retried until the deadline.
+"""
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
@@ -124,6 +132,7 @@ class Sequence:
             raise Refused(f"not yet confirmed: {applied[-1].text}")
 
     def _await_capacity(self, record: Record, deadline: float) -> None:
+        """Wait until the capacity is back. After PROMPT_AFTER, make the system look at the new disks once more."""
         require = partial(self._require_capacity, record)
         try:
             self._retry(require, min(deadline, self.monotonic() + PROMPT_AFTER))

@@ -1,4 +1,9 @@
-"""The interface between the storage step and each system's part of it."""
+"""The interface between the storage step and each system's part of it.
+
+A storage step is a built-in hook that runs before or after a machine. `sequence` owns the order and the retries, and
+each system implements `System`. Its functions read the system's current state, the *evidence*, and return changes as
+`Action` objects instead of making them. The step can thus log each change, and drop it if the evidence is too old.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass

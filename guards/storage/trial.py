@@ -1,4 +1,8 @@
-"""The trial of a storage step. Its pod has only the read-only kubeconfig."""
+"""The trial of a storage step, which shows before any machine is removed that the step's pod can work.
+
+At the start of a run, a trial only loads the kubeconfig. In a drill, it also verifies the permissions, and lists what
+the real step would destroy on each Node. Its pod has only the read-only kubeconfig, so it cannot change anything.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -21,9 +25,10 @@ MOST_NODES = 30
 
 
 def tried(entry: Entry, phase: Phase, accounts: Accounts, say: Callable[[str], None]) -> str:
-    """Return what the step would destroy on the Nodes that a drill names. Raises Refused.
+    """Run the trial, and return what the step would destroy on the Nodes that a drill names. Raises Refused.
 
-    A run names none, and nothing is requested: a run waits for an unreachable cluster instead of failing.
+    A run names no Nodes, and its trial sends no request. Otherwise an unreachable workload cluster would fail the run,
+    which should wait for it instead.
     """
     system = system_of(entry)
     nodes = accounts.values.get(NODES, "")

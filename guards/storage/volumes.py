@@ -1,4 +1,9 @@
-"""PersistentVolumes, and which of them are node-local: those whose data is on the disks of one Node."""
+"""PersistentVolumes, and which of them are node-local: those whose data is on the disks of one Node.
+
+Kubernetes has no field for this. A volume counts as node-local if its node affinity selects a single Node, unless its
+driver is known to keep data elsewhere. A `local` or `hostPath` volume without such an affinity is attributed to the
+Nodes whose pods mount it.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from dataclasses import dataclass
@@ -171,6 +176,7 @@ def _pinned_to(
 
 
 def _spelled_out(terms: tuple[Term, ...]) -> set[str]:
+    """Return the value of each `In` requirement that has only one value, which may be the name of a deleted Node."""
     names = set()
     for term in terms:
         for _, operator, values in (*term.labels, *term.fields):

@@ -10,6 +10,7 @@ from guards.storage.volumes import NODE, read_node
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
+    """Read the PostgreSQL Clusters and the node-local volumes, and return what the preconditions need to know."""
     nodes = reader.list(NODE, "", "", read_node)
     volumes = volumes_on_disks(reader, nodes)
     state = read_state(reader, entry.namespace, nodes)

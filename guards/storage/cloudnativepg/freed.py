@@ -1,4 +1,8 @@
-"""The databases that the wipe of a freed host could destroy."""
+"""The databases that the wipe of a freed host could destroy.
+
+A host is *freed* when its Machine is gone, but its disks are still intact. An instance elsewhere may have failed since
+the permit, so the last copies are determined again before the host is rebooted to be wiped.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -13,10 +17,12 @@ from guards.storage.volumes import NODE, read_node
 
 
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+    """Return the claims on the host whose PostgreSQL Cluster could not go on without them."""
     nodes = reader.list(NODE, "", "", read_node)
     state = read_state(reader, entry.namespace, nodes)
     state = replace(state, ready_nodes=state.ready_nodes - wipe.leaving)
-    # Once its Node is deleted, a volume is known only by the label in its affinity, which need not be the Node's name.
+    # The host's Node is usually deleted, and the label in a volume's affinity need not be that Node's name. So every
+    # volume that is on no other existing Node is assumed to be on the host.
     other_nodes = {node.name for node in nodes} - {wipe.node}
     volumes = [volume for volume in volumes_on_disks(reader, nodes) if volume.node not in other_nodes]
     return last_copies(state, volumes)

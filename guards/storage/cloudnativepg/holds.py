@@ -1,4 +1,8 @@
-"""What the preconditions learn about CloudNativePG: last copies, blocked drains and missing instances. No I/O."""
+"""What the preconditions learn about CloudNativePG: last copies, blocked drains and missing instances. No I/O.
+
+A Cluster here is a PostgreSQL cluster: one primary *instance* and its replicas, each with a full copy of the data. A
+*budget* is one of the operator's PodDisruptionBudgets, which protect the primary and all but one of the replicas.
+"""
 
 from collections.abc import Collection, Iterator
 

@@ -1,4 +1,8 @@
-"""The facts about CloudNativePG from which `holds`, `rules` and `successor` decide."""
+"""The facts about CloudNativePG from which `holds`, `rules` and `successor` decide.
+
+A `Cluster` here is CloudNativePG's resource, not Cluster API's. It consists of *instances*, of which one is the
+primary. Each instance is a pod with one or more claims, and has a full copy of the database.
+"""
 
 import json
 from collections.abc import Mapping
@@ -10,7 +14,7 @@ from guards.storage.cloudnativepg.profile import GROUP
 
 
 class Instance(NamedTuple):
-    """A PostgreSQL instance. The operator reuses the name of a destroyed one, so this is no identity."""
+    """A PostgreSQL instance, by name. The operator reuses names, so only the UIDs of its claims identify it."""
 
     namespace: str
     cluster: str

@@ -31,7 +31,11 @@ INSTANCE_LABEL = "cnpg.io/instanceName"
 
 
 def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
-    """Read the pods before the claims: a pod whose claims are then missing cannot belong to a newer instance."""
+    """Read the PostgreSQL Clusters with their pods and claims. An empty `namespace` means all namespaces.
+
+    The pods are read before the claims. In the other order, an instance that is created between the two requests would
+    appear as a pod without claims, and could be mistaken for the remains of a destroyed instance.
+    """
     pods = [pod for pod in reader.list(POD, namespace, INSTANCE_LABEL, _pod) if pod]
     claims = parts(reader, CLAIM, namespace)
     clusters = reader.list(CLUSTER, namespace, "", _cluster)
@@ -45,6 +49,7 @@ def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
 
 
 def parts(reader: Client, kind: Kind, namespace: str) -> list[Part]:
+    """Return the objects of this kind that belong to a PostgreSQL instance."""
     return [part for part in reader.list(kind, namespace, INSTANCE_LABEL, _part) if part]
 
 
@@ -120,6 +125,6 @@ def _cluster(item: Object) -> Cluster:
 
 
 def _in_maintenance(cluster: Object) -> bool:
-    """Only a maintenance window that reuses the claims lifts a budget."""
+    """Return whether a maintenance window is in progress that reuses the claims. No other window lifts a budget."""
     window = mapping(cluster, "spec", "nodeMaintenanceWindow")
     return flag(window, "inProgress") and window.get("reusePVC") is not False

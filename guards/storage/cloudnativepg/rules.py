@@ -1,4 +1,9 @@
-"""Decide which instances to record, and whether a recorded one may be destroyed or has returned. No I/O."""
+"""Decide which instances to record, and whether a recorded one may be destroyed or has returned. No I/O.
+
+A PostgreSQL instance on node-local volumes cannot start after its machine is wiped, and the operator does not replace
+it while its claims exist. So the instances on a machine are *recorded* before it goes, and their claims are deleted
+afterwards. That is allowed only if the instance is dead, and a Ready primary on another machine has the data.
+"""
 
 from collections.abc import Collection, Iterable
 from datetime import timedelta

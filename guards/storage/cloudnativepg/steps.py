@@ -1,4 +1,8 @@
-"""Record the instances on a machine's disks. Afterwards, destroy them or wait for their return."""
+"""Record the instances on a machine's disks. Afterwards, destroy them or wait for their return.
+
+This module implements `guards.storage.steps.System`, which documents when each function is called. Destroying a wiped
+PostgreSQL instance makes the operator clone a new one from the primary. `rules` decides whether that is safe.
+"""
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress

@@ -1,4 +1,8 @@
-"""Whether each Cluster has room again for all its instances, and why it may not. No I/O."""
+"""Whether each Cluster has room again for all its instances, and why it may not. No I/O.
+
+After a wiped PostgreSQL instance is destroyed, the operator creates a new one, which needs a Node and a volume. The
+replacement stays open until it has bound its volumes (see `guards.storage.capacity`).
+"""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -9,7 +13,10 @@ from guards.storage.volumes import Volume
 
 
 def capacities(state: State, lost: Collection[Recorded], volumes: Iterable[Volume]) -> Iterator[Capacity]:
-    """Count the instances that have their volumes, on any Node. Cloning can take hours, so the check waits for it."""
+    """Yield, for each Cluster that had one of the `lost` instances, how many instances have their volumes.
+
+    The new instance need not be Ready. Cloning its data can take hours, so the health check waits for that instead.
+    """
     bound_claims = {volume.claim_uid for volume in volumes if volume.bound}
     affected = {(recorded.instance.namespace, recorded.instance.cluster) for recorded in lost}
     for cluster in state.clusters:
@@ -21,7 +28,8 @@ def _of_cluster(state: State, cluster: Cluster, bound_claims: Collection[str]) -
     claims = [claim for claim in state.claims if claim.owner == cluster.uid]
     unusable = [claim for claim in claims if claim.deleting or claim.uid not in bound_claims]
     placed = state.instances_of(cluster) - {claim.instance for claim in unusable}
-    # The operator adds no instance while another is down, which the step of another machine may have to discard.
+    # The operator adds no instance while an existing one is down. That instance may have been on another wiped
+    # machine, whose step has yet to destroy it, so waiting here could last for ever.
     if not all(state.serves(instance) for instance in placed):
         return
     yield Capacity(
@@ -38,6 +46,7 @@ def _of_cluster(state: State, cluster: Cluster, bound_claims: Collection[str]) -
 
 
 def _causes(cluster: Cluster, unbound: list[str]) -> Iterator[Remedy]:
+    """Yield how to investigate a missing instance. `unbound` names the claims that have no usable volume."""
     kubectl = f"kubectl -n {cluster.namespace}"
     if unbound:
         text = "see whether a volume is missing, because a static one must be created anew"

@@ -16,6 +16,7 @@ _NOT_RESTORABLE = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNECT"}
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
+    """Read LINSTOR's state, and return what the preconditions need to know. `holds` and `setup` decide."""
     state = read_state(reader, entry.namespace)
     snapshots = read_snapshots(reader, state)
     last = (*holds.volumes(state), *holds.snapshots(state, snapshots), *setup.obstacles(state, entry.disks))
@@ -30,5 +31,6 @@ def copies(entry: Entry, reader: Client) -> Copies:
 
 
 def read_snapshots(reader: Client, state: State) -> list[controller.SnapshotRow]:
+    """Return the snapshots that can be restored. Empty if only LINSTOR's metrics can be read, which list none."""
     listed = [] if state.from_metrics else controller.get(reader, state.namespace, "view/snapshots", _SNAPSHOTS)
     return [snapshot for snapshot in listed if _NOT_RESTORABLE.isdisjoint(snapshot.flags)]

@@ -1,5 +1,7 @@
 """The volumes and snapshots that the wipe of a freed host could destroy.
 
+A host is *freed* when its Machine is gone, but its disks are still intact.
+
 With `deletionPolicy: Delete`, LINSTOR forgets a Node's replicas as soon as that Node is deleted. So whatever has no
 good copy elsewhere may have its last one on the host.
 """
@@ -28,13 +30,18 @@ def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
 
 
 def _survives(volume: Volume, wipe: Wipe) -> bool:
+    """Return whether the volume's data is known to exist on a Node that is not wiped."""
     if not volume.replicated:  # its disks are not copies of each other
         return bool(volume.disks) and all(disk.node.name != wipe.node for disk in volume.disks)
     return any(_has_the_data(copy, volume, wipe) for copy in volume.copies if copy.node.name not in wipe.leaving)
 
 
 def _has_the_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
-    """A replica that is cut off stays UpToDate, and a new one in a thin pool is UpToDate before it has any data."""
+    """Return whether a replica that DRBD reports as UpToDate really has the volume's current data.
+
+    The state alone is no proof. A replica that is cut off from its peers stays UpToDate, and a new replica in a thin
+    pool is UpToDate before it has any data.
+    """
     if wipe.node in copy.refused_peers:
         return False
     older_peers = [peer for peer in volume.replicas if peer is not copy and not _is_new(peer, wipe)]
@@ -59,5 +66,5 @@ def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
 
 
 def _is_new(replica: Replica, wipe: Wipe) -> bool:
-    """The metrics have no timestamps, so every replica may be new then."""
+    """Return whether the replica may have been created after the machine left. Without a timestamp, it may have."""
     return replica.created_at is None or replica.created_at >= wipe.departed_at

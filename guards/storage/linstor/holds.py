@@ -1,4 +1,9 @@
-"""The volumes and snapshots that a machine's removal would destroy. No I/O."""
+"""The volumes and snapshots that a machine's removal would destroy. No I/O.
+
+LINSTOR mirrors a volume between Nodes with DRBD. A *replica* is the volume's presence on one Node, with or without a
+disk, and a *copy* is a replica that is reported as UpToDate. A *pool* here is a storage pool on a Node. A Node is held
+unless each of its replicas with a disk has a copy elsewhere that is known to have the same data.
+"""
 
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
@@ -10,11 +15,15 @@ from guards.shared.remedies import Remedy, Step, inspection, safe
 from guards.storage.copies import LastCopy
 
 TIME_TO_CONNECT = timedelta(minutes=5)
-"""How much older than a Node's failure a replica must be, to have met its peer there. It covers a late detection."""
+"""How long before a Node's failure a replica elsewhere must have existed, to count as synchronized with that Node.
+
+The margin allows for a failure that Kubernetes has noticed late.
+"""
 _NO_USABLE_DATA = frozenset({"Inconsistent", "Diskless"})
 
 
 def volumes(state: State) -> Iterator[LastCopy]:
+    """Yield a hold for each volume and Node whose removal could lose that volume's data."""
     for volume in state.volumes:
         if not volume.replicas:
             yield from _unknown_place(state, volume)
@@ -33,6 +42,7 @@ def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
 
 
 def working_nodes(state: State) -> set[str]:
+    """Return the names of the live nodes that have storage pools, all of which are usable."""
     usable = set()
     for node in state.nodes.values():
         if node.is_live and node.pools and all(pool.usable for pool in node.pools.values()):
@@ -54,6 +64,7 @@ def look_at(state: State, volume: Volume) -> Remedy:
 
 
 def raise_count(state: State, volume: Volume, count: int) -> Remedy:
+    """Return the remedy that gives every volume of this volume's resource group `count` replicas."""
     first = []
     if state.from_metrics:  # a run cannot see the group's count, and the parameters of a class are immutable
         first.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
@@ -69,7 +80,11 @@ def _has_another_copy(volume: Volume, replica: Replica) -> bool:
 
 
 def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
-    """UpToDate alone proves nothing: a replica that is cut off keeps that state, and an empty thin one begins in it."""
+    """Return whether `copy` is known to have all the data that `replica` has.
+
+    UpToDate alone is no proof. A replica that is cut off keeps that state, and an empty one in a thin pool starts in
+    it.
+    """
     if copy.is_connected_to(replica):
         return True
     has_no_data = bool(replica.disk_states) and replica.disk_states <= _NO_USABLE_DATA
@@ -78,7 +93,8 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
         return False  # it may be taking writes that the copy lacks
     if replica.node.name in copy.refused_peers and not has_no_data:
         return False  # after a split brain, each side has writes of its own
-    # Nothing can connect to a dead machine, and its repair must be possible.
+    # The replica is dead, inactive or empty. Requiring a connection to it would block the repair of its machine, so
+    # the copy only has to be connected to the replicas that work.
     if _is_cut_off(copy, volume, apart_from=replica):
         return False
     if has_no_data:
@@ -126,7 +142,10 @@ def _hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:
 
 
 def _unknown_place(state: State, volume: Volume) -> Iterator[LastCopy]:
-    """LINSTOR omits what it denies access to, so the data may be on any node with disks."""
+    """Hold every node with disks for a volume of which LINSTOR lists no replica.
+
+    LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
+    """
     text = f"LINSTOR reports no replica of volume {volume.name}, so its data may be on any Node"
     fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
     waivers = f"last-copy/{volume.name} and {MISSING_VOLUME}{volume.name}"

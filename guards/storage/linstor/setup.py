@@ -1,4 +1,14 @@
-"""The settings under which a machine's copies would never be rebuilt, or its deletion would never end. No I/O."""
+"""The settings under which a machine's copies would never be rebuilt, or its deletion would never end. No I/O.
+
+The Piraeus operator runs a *satellite*, LINSTOR's agent, on each Node. The satellite's `deletionPolicy` determines what
+happens to its replicas when the Node goes:
+
+- `Retain`: LINSTOR keeps them, and expects a Node of the same name to return.
+- `Delete`: LINSTOR forgets them, and its periodic *balancing* creates new ones.
+- `Evacuate`: Piraeus delays the Machine's deletion until LINSTOR has moved them to other Nodes.
+
+A *pool* here is a storage pool on a Node.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
@@ -21,6 +31,7 @@ _CONFIGURATION = "the LinstorSatelliteConfiguration"
 
 
 def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
+    """Yield a hold for each Node whose replacement could not finish under its deletion policy."""
     for node in state.nodes.values():
         yield from _of_node(node, disks)
     moved: dict[str, Counter[tuple[str, str]]] = defaultdict(Counter)  # by the node that is evacuated
@@ -60,6 +71,7 @@ def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tup
 
 
 def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
+    """Yield the obstacles that follow from a node's satellite and pools, whichever volumes it has."""
     if _policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
         yield _on_a_talos_control_plane(node, disks)
     if _policy(node) == "Evacuate" and not node.is_live:
@@ -79,7 +91,10 @@ def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
 
 
 def _on_a_talos_control_plane(node: Node, disks: Disks) -> LastCopy:
-    """Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks."""
+    """Return the hold for evacuating a Node that the Talos provider deletes before its Machine.
+
+    Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks.
+    """
     text = (
         f"the Talos provider deletes Node {node.name} before Piraeus can evacuate it, so the deletion would never end, "
         "and etcd would stay one member short"
@@ -90,7 +105,10 @@ def _on_a_talos_control_plane(node: Node, disks: Disks) -> LastCopy:
 
 
 def _retained(node: Node, disks: Disks) -> Iterator[LastCopy]:
-    """Piraeus builds a volume group or zpool only for a pool that LINSTOR does not know yet."""
+    """Yield a hold if the policy `Retain` would leave a wiped pool unusable.
+
+    Piraeus builds a volume group or zpool only for a pool that LINSTOR does not know yet.
+    """
     lost = [pool.name for pool in node.pools.values() if not pool.is_directory]
     if disks is Disks.WIPED and lost:
         text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {', '.join(lost)} of {node.name}"
@@ -101,7 +119,10 @@ def _retained(node: Node, disks: Disks) -> Iterator[LastCopy]:
 
 
 def _registered_anew(node: Node, satellite: Satellite, disks: Disks) -> Iterator[LastCopy]:
-    """With `Delete` and `Evacuate`, LINSTOR forgets the node, and the successor gets only what Piraeus sets up."""
+    """Yield the obstacles for a node whose successor registers with LINSTOR as a new node.
+
+    With `Delete` and `Evacuate`, LINSTOR forgets the node, and the successor gets only what Piraeus sets up.
+    """
     lost = []
     for pool in node.pools.values():
         needs_devices = disks is Disks.WIPED and not pool.is_directory
@@ -131,7 +152,10 @@ def _unknown_count(state: State, volume: Volume, replica: Replica) -> LastCopy:
 
 
 def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
-    """After `node lost`, only balancing adds a replica, and only up to the group's count."""
+    """Yield a hold if nothing would replace this replica under the policy `Delete`.
+
+    After `node lost`, only balancing adds a replica, and only up to the group's count.
+    """
     if not volume.replicated:  # `last-copy` holds it
         return
     lasting = [disk for disk in volume.disks if disk.active and not disk.leaving and not disk.temporary]
@@ -152,7 +176,9 @@ def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[Las
 def _not_evacuated(
     state: State, volume: Volume, replica: Replica, moved: Counter[tuple[str, str]]
 ) -> Iterator[LastCopy]:
-    """Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move.
+    """Yield a hold if the policy `Evacuate` could not move this replica to another node.
+
+    Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move.
 
     `moved` has the KiB that the node's other replicas take on each node and pool. This replica is added to it.
     """

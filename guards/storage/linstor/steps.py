@@ -1,4 +1,8 @@
-"""What runs around each machine: `guards.storage.steps.System` for LINSTOR. No function returns an action."""
+"""What runs around each machine: `guards.storage.steps.System` for LINSTOR. No function returns an action.
+
+Piraeus and LINSTOR rebuild the replicas by themselves. The steps only record the names of the Node's storage pools, and
+afterwards wait until the successor has the same pools.
+"""
 
 from guards.checks.linstor.reading import read_state
 from guards.storage.capacity import Capacity
@@ -20,13 +24,17 @@ def prepare(call: Call, record: Record) -> list[Action]:
 
 
 def discard(call: Call, record: Record) -> list[Action]:
-    """Piraeus drops or moves the replicas, as its `deletionPolicy` says. This only waits for that."""
+    """Wait until Piraeus has dropped or moved the old Node's replicas, as its `deletionPolicy` says."""
     await_return(call, record)
     return []
 
 
 def await_return(call: Call, record: Record) -> None:
-    """Under the old Node name, `capacity` waits for the pools and the check for the data."""
+    """Raise Refused while LINSTOR still has replicas on the old Node.
+
+    A successor with the same Node name passes at once. `capacity` then waits for its pools, and the health check for
+    the data.
+    """
     state = read_state(call.reader, call.entry.namespace)
     require_no_leftover(state, call.values["node"], call.values["successor_node"])
 

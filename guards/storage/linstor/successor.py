@@ -10,7 +10,10 @@ from guards.storage.steps import Refused
 
 
 def require_no_leftover(state: State, old: str, successor: str) -> None:
-    """Raise Refused while replicas belong to a Node name that has not returned. Balancing counts them as present."""
+    """Raise Refused if the successor has a new Node name, and LINSTOR still has replicas under the `old` one.
+
+    LINSTOR counts those replicas as present, so it would never rebuild them elsewhere.
+    """
     if old == successor:
         return
     left = 0
@@ -58,6 +61,7 @@ def usable_capacity(state: State, recorded: list[str], successor: str) -> Capaci
 
 
 def _causes(state: State, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
+    """Yield how to find out why the Node `name` lacks the `missing` storage pools."""
     describe = f"kubectl describe {LINSTOR_SATELLITES} {name}"
     if node is None or not node.is_live:
         yield inspection(f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe)

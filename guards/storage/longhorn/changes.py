@@ -1,4 +1,8 @@
-"""Changes to Longhorn's objects, as data: the step applies them, or prints them for a person."""
+"""Changes to Longhorn's objects, as data: the step applies them, or prints them for a person.
+
+A `Node` here is Longhorn's own object, which lists the disks of the Kubernetes Node with the same name. `old` is the
+record of such a Node from before its machine was removed.
+"""
 
 import json
 import shlex
@@ -37,6 +41,7 @@ def merge_command(namespace: str, plural: str, name: str, patch: Object) -> str:
 
 
 def command(namespace: str, change: Change) -> str:
+    """Return the kubectl command with which a person can make the change."""
     if isinstance(change, Delete):
         plural = "nodes" if isinstance(change.target, Node) else "replicas"
         return kubectl(namespace, "delete", plural, change.target.name, "--ignore-not-found")
@@ -57,6 +62,7 @@ def delete_node(node: Node) -> Delete:
 
 
 def retire(node: Node) -> list[Change]:
+    """Return the changes that remove a Longhorn Node. Scheduling must be disabled before it can be deleted."""
     return [disable_node(node), delete_node(node)]
 
 

@@ -11,6 +11,10 @@ from guards.storage.longhorn.reading import read_setting, read_state
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
+    """Read Longhorn's state, and return what the preconditions need to know.
+
+    A volume holds a machine if it would block the drain (`drains`) or, with wiped disks, could lose data (`holds`).
+    """
     state = read_state(reader, entry.namespace)
     kept = entry.disks is Disks.KEPT
     last: list[LastCopy] = []
@@ -20,7 +24,7 @@ def copies(entry: Entry, reader: Client) -> Copies:
     try:
         last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
     except Forbidden:
-        if kept:  # `last-copy` then depends on the setting
+        if kept:  # with kept disks, only `blocked_drains` reports a last replica, so it must not be skipped
             raise
         text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))

@@ -1,6 +1,8 @@
 """The volumes for which Longhorn would block a Node's drain for ever. No I/O.
 
-The entry waives the instance managers' PodDisruptionBudgets, so nothing else would report these.
+Longhorn blocks a drain with a PodDisruptionBudget for the Node's instance manager, and removes that budget once its
+setting `node-drain-policy` is satisfied. A `longhorn` entry waives these budgets, because they normally go by
+themselves. This module finds the cases in which they would stay.
 """
 
 from collections.abc import Iterator
@@ -19,7 +21,10 @@ _IF_STOPPED = "allow-if-replica-is-stopped"
 
 
 def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCopy]:
-    """Yield a hold for each volume and Node whose drain would never end under this `node-drain-policy`."""
+    """Yield a hold for each volume and Node whose drain would never end under this `node-drain-policy`.
+
+    `kept` says that the entry has `disks: kept`.
+    """
     policy = policy or _DEFAULT
     for volume, replicas in in_use(state):
         nodes = {replica.node for replica in replicas if state.is_copy(replica)}
@@ -35,6 +40,7 @@ def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCop
 
 
 def _of_last_replica(state: State, volume: Volume, node: str, policy: str, *, kept: bool) -> Iterator[LastCopy]:
+    """Yield a hold if the policy blocks the drain of the only Node that has a healthy replica of the volume."""
     # The replica of a detached volume is stopped, and that of a strict-local one stops when its workload is evicted.
     may_keep_running = volume.state != "detached" and not volume.strict_local
     if policy in (_DEFAULT, _EVICTS_ALL, _EVICTS_LAST):
@@ -51,6 +57,7 @@ def _of_last_replica(state: State, volume: Volume, node: str, policy: str, *, ke
 
 
 def _as_setup(last_copy: LastCopy) -> LastCopy:
+    """Return the hold as a `storage-setup` one, which loses no data and only blocks the drain."""
     return replace(last_copy, rule="storage-setup", only_blocks_drain=True)
 
 
@@ -67,7 +74,10 @@ def _has_another_home(state: State, volume: Volume, taken: set[str]) -> bool:
 
 
 def _outage(state: State, volume: Volume) -> Remedy:
-    """A workload that can move would start the replica again from another Node."""
+    """Return the remedy that allows the drain, at the cost of an outage of the volume.
+
+    A workload that can move must be stopped first, or it would start the replica again from another Node.
+    """
     first = () if volume.strict_local else (Step(f"stop the workload of {volume}"),)
     text = f"accept that {volume} is unavailable, and allow the drain"
     return Remedy(text, _setting(state, _IF_STOPPED), Risk.SAFEGUARDS, first)

@@ -1,4 +1,8 @@
-"""The volumes that the wipe of a freed host could destroy."""
+"""The volumes that the wipe of a freed host could destroy.
+
+A host is *freed* when its Machine is gone, but its disks are still intact. A replica elsewhere may have failed since
+the permit, so the replicas are counted again before the host is rebooted to be wiped.
+"""
 
 from collections.abc import Iterator
 
@@ -11,6 +15,7 @@ from guards.storage.longhorn.reading import read_state
 
 
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+    """Yield each volume that has no healthy replica on a remaining Node, and may have data on the host."""
     state = read_state(reader, entry.namespace)
     had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)
     for volume, replicas in holds.in_use(state):

@@ -1,4 +1,8 @@
-"""The volumes that hold a machine, because its replacement would cost a copy that Longhorn cannot make up for."""
+"""The volumes that hold a machine, because its replacement would cost a copy that Longhorn cannot make up for.
+
+A Node is held if it has a volume's last healthy replica. *Detached* volumes, which no workload is using, need further
+rules: they report no health, and Longhorn rebuilds their replicas only if *offline rebuilding* is enabled.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator
@@ -23,6 +27,7 @@ def when_wiped(state: State, offline_rebuilding: str) -> Iterator[LastCopy]:
 
 
 def _of_replicas(state: State, volume: Volume, replicas: list[Replica], offline_rebuilding: str) -> Iterator[LastCopy]:
+    """Yield a hold for each Node whose replica of this volume must not be wiped now."""
     copies = [replica for replica in replicas if state.is_copy(replica)]
     nodes_with_copy = {replica.node for replica in copies}
     rebuilds_offline = _rebuilds_offline(volume, offline_rebuilding)
@@ -89,6 +94,7 @@ def spread(state: State, volume: Volume) -> Remedy:
 
 
 def _loss(volume: Volume) -> Iterator[Remedy]:
+    """Yield the advice for a volume with a single replica, whose application may keep copies of its own."""
     if volume.replicas == 1:
         yield Remedy(f"if a database keeps the data of {volume} on other Nodes too, follow {SINGLE_REPLICAS}")
 
@@ -99,4 +105,5 @@ def _await_rebuild(state: State, volume: Volume) -> Remedy:
 
 
 def hold(node: str, volume: Volume, text: str, *remedies: Remedy) -> LastCopy:
+    """Return a hold on `node`. `text` completes the sentence "Longhorn volume NAME ..."."""
     return LastCopy(node, volume.claim or volume.name, f"Longhorn volume {volume} {text}", remedies)

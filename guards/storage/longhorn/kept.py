@@ -1,4 +1,9 @@
-"""Whether the disks of a replaced machine are back, and the manual steps if not. Nothing here is applied."""
+"""Whether the disks of a replaced machine are back, and the manual steps if not. Nothing here is applied.
+
+With `disks: kept`, the successor should mount the old disks with their replicas. Longhorn recognizes each disk by a
+UUID that is stored on it, and `old` has the UUIDs from before the removal. The step may change nothing in this mode, so
+each refusal contains the commands for a person to run.
+"""
 
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, command, commands, kubectl

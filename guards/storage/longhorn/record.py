@@ -1,4 +1,8 @@
-"""What is remembered of a Longhorn Node while its machine is replaced."""
+"""What is remembered of a Longhorn Node while its machine is replaced.
+
+The step before the machine makes the record. The step after it uses the UUIDs to tell which disks were wiped or have
+returned, and the other fields to give the successor the same disks and tags.
+"""
 
 from typing import Annotated
 
@@ -10,6 +14,7 @@ from guards.storage.steps import Record, Refused
 
 _Identity = Annotated[str, Field(min_length=1)]
 _INHERITED = ("path", "diskType", "diskDriver", "storageReserved", "tags")
+"""The fields of a disk's spec that are copied to the successor."""
 
 
 class RecordedDisk(BaseModel):
@@ -42,6 +47,7 @@ class Recorded(BaseModel):
 
 
 def record_of(node: Node) -> Record:
+    """Return the record of a Longhorn Node, as JSON values."""
     disks = []
     for disk in node.disks:
         if not disk.uuid:  # Longhorn could never read it, so it has no replicas
@@ -53,6 +59,7 @@ def record_of(node: Node) -> Record:
 
 
 def parse_record(record: Record) -> Recorded:
+    """Parse the result of `record_of`. Raises Refused if it is invalid."""
     try:
         return Recorded.model_validate(record)
     except ValidationError as error:

@@ -1,4 +1,9 @@
-"""Longhorn's objects as frozen facts, and which of them count as evidence."""
+"""Longhorn's objects as frozen facts, and which of them count as evidence.
+
+The status of a Node's disks is written by the *manager*, Longhorn's pod on that Node. When the machine goes, the status
+keeps its last value, so a wiped disk can still look Ready. A Node therefore counts as *live* only once its manager has
+been Ready for SETTLE, and a replica counts as a *copy* only on a Ready disk of a live Node.
+"""
 
 import json
 import posixpath
@@ -10,7 +15,7 @@ from guards.kube.fields import text
 from guards.kube.ports import Object
 
 SETTLE = timedelta(seconds=90)
-"""How long a manager must have run until its Node's status is its own. It first reads the disks after 30 s."""
+"""How long a manager must have been Ready before its Node's status is trusted. It first reads the disks after 30 s."""
 INHERITED = "capi-rollout.github.io/inherited-from"
 """The annotation of a Longhorn Node that got the disks and tags of the one with this UID."""
 
@@ -44,7 +49,10 @@ class Disk:
 
     @property
     def is_wiped(self) -> bool:
-        """Whether the manager reached the disk and missed its UUID. Each reason also has other causes."""
+        """Whether the manager could read the disk, but did not find its UUID there.
+
+        The condition's reason is also used for other faults, so its message must match too.
+        """
         signs: tuple[str, ...] = ()
         if self.ready.reason == "DiskFilesystemChanged":
             signs = ("diskUUID doesn't match", "cannot find disk config file")

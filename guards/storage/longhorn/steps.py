@@ -1,4 +1,8 @@
-"""What runs around each machine: `guards.storage.steps.System` for Longhorn."""
+"""What runs around each machine: `guards.storage.steps.System` for Longhorn.
+
+Before a machine goes, its Longhorn disks and tags are recorded. Afterwards, `wiped` decides how to replace erased
+disks, or `kept` waits for the disks to return. This module reads the state for both, and applies the changes.
+"""
 
 from dataclasses import replace
 from functools import partial
@@ -33,6 +37,7 @@ def prepare(call: Call, record: Record) -> list[Action]:
 
 
 def discard(call: Call, record: Record) -> list[Action]:
+    """Return the next changes that remove the wiped replicas and disks, and set up the successor's disks."""
     old = parse_record(record)
     namespace = call.entry.namespace
     # The next successor inherits from the first machine, and not from a successor that did not work.

@@ -1,4 +1,8 @@
-"""Which usable disks a successor has, and why it may lack some. No I/O."""
+"""Which usable disks a successor has, and why it may lack some. No I/O.
+
+A replacement stays open until Longhorn has as many usable disks as were recorded on the old machine (see
+`guards.storage.capacity`).
+"""
 
 from collections.abc import Iterator
 
@@ -22,6 +26,7 @@ def usable_capacity(state: State, old: Recorded, successor: str) -> Capacity:
 
 
 def _causes(state: State, name: str) -> Iterator[Remedy]:
+    """Yield what to do about each likely cause of a missing disk on the Node `name`."""
     node = state.nodes.get(name)
     if node is None or not state.is_live(node):
         managers = f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER}"

@@ -1,6 +1,12 @@
-"""The next changes after a machine with wiped disks was replaced.
+"""Decide the next changes to Longhorn after a machine with wiped disks was replaced. No I/O.
 
-Each call returns one stage: the successor inherits the disks, the dead replicas go, then their disks or their Node.
+Longhorn identifies a disk by a UUID that is stored on it, and refuses to use a disk that has lost its UUID. The cleanup
+has three stages, and each call returns the changes of the first unfinished one:
+
+1. The successor's Longhorn Node *inherits* the disk paths and tags that were recorded in `old`.
+2. The replicas on the wiped disks are deleted, if their volumes have a healthy replica elsewhere.
+3. The wiped disks are registered as new ones, or the old Longhorn Node is deleted if its name is gone.
+
 Inheriting comes first, because only then can a disk that survived show its UUID under a new Node name.
 """
 
@@ -42,6 +48,7 @@ def require_live_node(state: State, name: str) -> Node:
 
 
 def has_inherited(node: Node, old: Recorded) -> bool:
+    """Return whether this is the recorded Longhorn Node itself, or has already been given its disks and tags."""
     return old.uid in (node.uid, node.annotations.get(INHERITED))
 
 
@@ -62,7 +69,7 @@ def _inheritance(state: State, old: Recorded, node: Node) -> Patch | None:
 
 
 def _is_dead(state: State, uuid: str) -> bool:
-    """Return False for a disk that survived, which is left alone. Raise Refused unless one of the two is certain."""
+    """Return True if the disk is wiped or gone, and False if it has survived. Raise Refused if that is uncertain."""
     if state.serving(uuid):
         return False
     for node, disk in state.holders(uuid):
@@ -101,7 +108,10 @@ def _replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
 
 
 def _recreation(state: State, lost: list[Replica]) -> list[Remedy]:
-    """Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go."""
+    """Return the remedy for a lost volume with a single replica, which a database may be able to recreate.
+
+    Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go.
+    """
     for replica in lost:
         volume = state.volumes.get(replica.volume)
         if volume is None or not state.without_copy([replica]):
@@ -163,6 +173,7 @@ def _unless_it_formats(state: State, patch: Patch, added: Iterable[Object]) -> P
 
 
 def _require_synced(state: State, node: Node) -> None:
+    """Raise Refused while the Node's spec and status list different disks, because Longhorn then rejects changes."""
     if node.unsynced and state.is_gone(node):
         # No manager will update the status, so the patch makes it list exactly the disks of the spec.
         wanted = {disk.name for disk in node.disks}

@@ -1,8 +1,11 @@
-"""Prove, as of now, that Ceph's data does not depend on some OSDs.
+"""Prove, as of now, that Ceph's data does not depend on the OSDs (disk daemons) that are to be wiped or purged.
 
-Nothing that Ceph stores is fresh enough. Without a manager the monitors repeat the last placement group states, and a
-hung OSD stays up, with clean groups. Epochs do not tell either: a group that is unchanged keeps reporting an old one.
-So every other OSD is asked to send its statistics, and they are read once the manager has exactly those.
+Ceph's stored status can look healthy when it is not. Without a manager, the monitors repeat the last known states of
+the placement groups. A hung OSD stays `up`, and its groups stay `clean`. A group's epoch does not reveal stale data
+either, because a group that has not changed keeps reporting an old epoch.
+
+So every other OSD is asked to send new statistics, and answers with their sequence number. The placement groups are
+read only after the manager has received all those reports.
 """
 
 import re

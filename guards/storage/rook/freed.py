@@ -1,5 +1,7 @@
 """What the wipe of a freed host could cost Ceph. Only Rook's objects are read, because a run may not use the toolbox.
 
+A host is *freed* when its Machine is gone, but its disks are still intact.
+
 The host's pods have gone with its Node, so any daemon without a pod on another Node may have its data there.
 """
 
@@ -41,6 +43,7 @@ def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
 
 
 def _of_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
+    """Yield a name for waivers and a cause, if the monitors have no majority without the hosts to be wiped."""
     monitors = read_daemons(reader, namespace, MONITORS)
     total = max(len(monitors), count_monitors(reader, namespace))
     staying = [monitor for monitor in monitors if monitor.node not in wipe.leaving]
@@ -49,6 +52,7 @@ def _of_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[s
 
 
 def _of_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
+    """Yield a name for waivers and a cause, for each sign that Ceph may still need the OSDs on those hosts."""
     osds = reader.list(DEPLOYMENT, namespace, OSDS, osd_deployment)
     pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSDS)}
     leaving = [osd for osd in osds if _may_be_leaving(osd, pods.get(osd.name), wipe)]
@@ -79,13 +83,17 @@ def _may_be_leaving(osd: OsdDeployment, pod: Daemon | None, wipe: Wipe) -> bool:
 
 
 def _can_spare(pool: Object, missing: Sequence[OsdDeployment]) -> bool:
+    """Return whether a Ceph pool keeps all its data without the `missing` OSDs."""
     spare = holds.spare_copies(pool)
     domains = {osd.name if pool.get("failureDomain") == "osd" else osd.host or osd.name for osd in missing}
     return spare is None or len(domains) <= spare
 
 
 def _why_unsafe(cluster: Object, now: datetime) -> str:
-    """The health also covers the pools that were made by hand, and a disk that fails under a running OSD."""
+    """Return why the CephCluster's health forbids the wipe, or "" if it does not.
+
+    Unlike Rook's other objects, the health covers pools that were made by hand, and a failed disk under a running OSD.
+    """
     checked_at = instant(cluster, "status", "ceph", "lastChecked")
     if checked_at is None or now - checked_at >= timedelta(seconds=STATUS_SECONDS):
         return "has no current status, so Rook's operator may be down"

@@ -1,4 +1,9 @@
-"""What the preconditions learn about Ceph: the Nodes that it cannot spare, and the copies that it lacks. No I/O."""
+"""What the preconditions learn about Ceph: the Nodes that it cannot spare, and the copies that it lacks. No I/O.
+
+Ceph cannot spare a Node if its monitors would lose their majority, or if a pool could have all copies of some object
+there. A *pool* here is a Ceph pool, and its *owner* is the CephBlockPool, CephFilesystem or CephObjectStore that
+defines it.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -28,7 +33,7 @@ def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployments: int) -
 
 
 def lost_pools(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
-    """Yield the Nodes that may hold more of an object than one of the owner's pools can lose."""
+    """Yield the Nodes that may have more copies or shards of an object than one of the owner's pools can lose."""
     name = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}"
     for node, count in sorted(osds_per_node.items()):
         for pool in pools_of(owner):
@@ -39,7 +44,7 @@ def lost_pools(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> It
 
 
 def pools_of(owner: Object) -> tuple[Object, ...]:
-    """The spec of a CephBlockPool is a pool. The other kinds have theirs in these fields."""
+    """Return every part of the owner's spec that can define a pool. For a CephBlockPool, that is the spec itself."""
     spec = owner["spec"]
     return (spec, spec.get("metadataPool", {}), spec.get("dataPool", {}), *spec.get("dataPools", ()))
 
@@ -53,6 +58,7 @@ def spare_copies(pool: Object) -> int | None:
 
 
 def _weakness(pool: Object, osds_on_node: int) -> str:
+    """Return why the pool could lose data with a Node that has this many OSDs, or "" if it could not."""
     spare = spare_copies(pool)
     if spare is None:
         return ""

@@ -1,4 +1,9 @@
-"""What Ceph says about its OSDs and placement groups, and whether the data survives without some OSDs. No I/O."""
+"""What Ceph says about its OSDs and placement groups, and whether the data survives without some OSDs. No I/O.
+
+An OSD is the daemon that serves one disk. It is `up` while it runs, and `in` while Ceph assigns data to it. A Ceph pool
+is divided into placement groups. Each group has copies, or erasure-coded *shards*, on several OSDs, and serves requests
+only while it has the pool's `min_size` of them.
+"""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -39,6 +44,7 @@ class OsdMap:
     noout_buckets: frozenset[str]
 
     def having(self, uuids: Collection[str]) -> list[Osd]:
+        """Return the OSDs that have one of these UUIDs."""
         return [osd for osd in self.osds if osd.uuid in uuids]
 
     def next_numbers(self, count: int) -> list[int]:

@@ -1,5 +1,8 @@
 """Keep Ceph from rebuilding the data of OSDs that will return, and undo only that.
 
+When an OSD stays down, Ceph marks it `out` and copies its data to other OSDs. With `disks: kept` that work is wasted,
+so the flag `noout` prevents it during the replacement.
+
 The flag is set on each OSD, because Rook clears it from any CRUSH host that it does not see draining. A key in the
 monitors' store marks it as ours: written before the flag, and removed after it.
 
@@ -42,6 +45,7 @@ def clearing(toolbox: Toolbox, current: OsdMap, uuids: Collection[str] | None) -
 
 
 def _marked(toolbox: Toolbox) -> list[str]:
+    """Return the UUIDs of the OSDs whose flag is marked as set by a run."""
     return [key.removeprefix(MARK) for key in toolbox.read("config-key", "dump", MARK)]
 
 

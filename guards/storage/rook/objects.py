@@ -1,4 +1,8 @@
-"""Rook's objects in the workload cluster."""
+"""Parse Rook's objects in the workload cluster.
+
+Rook runs each Ceph monitor and each OSD (the daemon of one disk) as a Deployment of its own, and copies Ceph's health
+into the CephCluster. A *CRUSH host* is Ceph's name for the group of OSDs on one Node.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -127,7 +131,8 @@ class Recorded:
     """What Ceph had on a machine."""
 
     fsid: str
+    """The ID of the Ceph cluster."""
     osds: list[str]
-    """Their UUIDs."""
+    """The UUIDs of the machine's OSDs."""
     hosts: list[str]
     """Their CRUSH hosts."""

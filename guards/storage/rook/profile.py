@@ -33,7 +33,10 @@ STABLE_SECONDS = 180
 """More than the age that `HEALTHY` accepts, plus the 30 s in which Ceph overlooks a dead manager or OSD."""
 
 RECOVERED = "!object.metadata.name.startsWith('rook-ceph-osd-') || object.status.expectedPods == 0"
-"""Ceph is healthy while it only moves data. Rook then shows that by keeping the budgets with which it blocks drains."""
+"""The CEL condition on each PodDisruptionBudget that shows that Ceph has finished moving data.
+
+Ceph can report HEALTH_OK while it still moves data. Until it has finished, Rook keeps budgets that block drains.
+"""
 
 _EXEC = (
     "RBAC cannot limit pods/exec to the toolbox, whose name changes, and Rook's other pods are privileged. "

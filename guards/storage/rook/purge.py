@@ -1,4 +1,11 @@
-"""Remove the OSDs of a wiped machine, and then what is left of them."""
+"""Remove the OSDs of a wiped machine, and then what is left of them.
+
+An OSD is the Ceph daemon of one disk. *Purging* it makes Ceph forget it for good, so that is done only after `evidence`
+has proved that all data has enough copies elsewhere. Once all recorded OSDs are purged, their leftovers go: the CRUSH
+host that grouped them, their Deployments, and their authentication keys.
+
+Ceph reuses the number of a purged OSD, so OSDs are identified by UUID throughout.
+"""
 
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -99,7 +106,10 @@ def stale_keys(toolbox: Toolbox, current: OsdMap, recorded: Recorded) -> Iterato
 
 
 def _remove_key(toolbox: Toolbox, recorded: Recorded, number: int) -> None:
-    """Read the map again, because a new OSD may have got the number, and with it this key, since the first reading."""
+    """Remove the authentication key of an OSD number, unless an OSD has that number.
+
+    Read the map again, because a new OSD may have got the number, and with it this key, since the first reading.
+    """
     if all(osd.number != number for osd in map_of(toolbox, recorded.fsid).osds):
         toolbox.run("auth", "rm", f"osd.{number}", within=FRESH)
 

@@ -11,7 +11,7 @@ Obstacle = tuple[str, str, tuple[Remedy, ...]]
 
 
 def missing_toolbox(namespace: str) -> Obstacle:
-    """Rook's chart installs none by default."""
+    """Return the obstacle that there is no toolbox pod in which to run `ceph`. Rook's chart has none by default."""
     enable = safe("set toolbox.enabled to true in the chart rook-ceph-cluster, or apply Rook's toolbox.yaml")
     look = inspection("see why the toolbox does not run", f"kubectl -n {namespace} describe pods -l {TOOLBOX}")
     cause = f"no toolbox pod ({TOOLBOX}) is Ready in {namespace}, and the storage steps run `ceph` there"
@@ -19,7 +19,9 @@ def missing_toolbox(namespace: str) -> Obstacle:
 
 
 def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
-    """The chart's default keys raise warnings and errors that no waiting ends. Rook lists muted codes too.
+    """Yield an obstacle if Ceph is unhealthy only because of insecure keys, which no waiting would fix.
+
+    The default keys of Rook's chart cause this. Rook also lists muted codes, so the overall status is checked too.
 
     Only warnings are offered for muting, and with Ceph's own command: the CephCluster's field for that is silently
     dropped before Rook 1.19.10 and 1.20.2.
@@ -39,7 +41,10 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
 
 
 def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:
-    """On the host network, Rook does not stop a monitor that has lost its address, so no new one fits on its Node."""
+    """Yield an obstacle for each monitor that is down, and announces an address that its Node no longer has.
+
+    This happens on the host network. Rook does not stop such a monitor, so no new monitor fits on its Node.
+    """
     for monitor in monitors:
         if monitor.ready or not _has_lost_its_address(monitor):
             continue

@@ -1,4 +1,10 @@
-"""What runs around each machine that has OSDs."""
+"""What runs around each machine that has OSDs: `guards.storage.steps.System` for Ceph under Rook.
+
+- With wiped disks, the step before the machine proves that Ceph can do without its OSDs. The step after it purges them,
+  and waits until Rook has created as many new ones.
+- With kept disks, the step before the machine sets `noout`, so that Ceph does not move their data. The step after it
+  waits for the same OSDs to return, and clears the flag.
+"""
 
 from dataclasses import asdict, replace
 
@@ -76,7 +82,7 @@ def discard(call: Call, record: Record) -> list[Action]:
 
 
 def await_return(call: Call, record: Record) -> None:
-    """An OSD that somebody has purged is no longer waited for."""
+    """Raise Refused until each recorded OSD is running again, or has been purged by a person."""
     recorded = _parsed(record)
     toolbox = toolbox_of(call)
     osds = map_of(toolbox, recorded.fsid).having(recorded.osds)

@@ -1,4 +1,9 @@
-"""Which OSDs a successor has, and why it may lack some. No I/O."""
+"""Which OSDs a successor has, and why it may lack some. No I/O.
+
+Rook runs a *prepare job* on each Node, which turns empty disks into OSDs and finds existing ones. Each OSD then gets a
+Deployment that is *pinned* to the Node's hostname. A replacement stays open until as many OSDs run as were recorded on
+the old machine, and most of this module builds the advice for when they do not.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -98,7 +103,10 @@ def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) ->
 
 
 def _moving(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
-    """Rook neither re-pins a Deployment, nor creates one for an OSD whose number has one."""
+    """Return the remedy that moves kept OSDs to a successor with another hostname.
+
+    Their Deployments must be deleted, because Rook neither changes a Deployment's Node nor creates a second one.
+    """
     steps: list[Step] = []
     for remedy in _if_unlisted(successor):
         steps += remedy.steps
@@ -120,7 +128,11 @@ def _if_unlisted(successor: Successor) -> Iterator[Remedy]:
 
 
 def _prepare_log_command(successor: Successor) -> str:
-    """The reason for skipping a disk can be anywhere in a long log. Other Nodes skip the disks of their OSDs."""
+    """Return the command that shows why the successor's prepare job has skipped disks.
+
+    It searches the whole log, because the reason can be anywhere. It leaves out the jobs of other Nodes, which rightly
+    skip the disks that already have an OSD.
+    """
     pods = f"get pods -o name -l app=rook-ceph-osd-prepare --field-selector spec.nodeName={successor.node}"
     return f"{successor.kubectl(pods)} | xargs -rn1 {successor.kubectl('logs')} | grep -e skipping -e fail"
 

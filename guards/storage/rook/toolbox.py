@@ -31,6 +31,8 @@ Run = Callable[[Sequence[str], float], Finished]
 
 
 class Toolbox:
+    """A session in the toolbox, Rook's pod with the `ceph` CLI. It reads the pod's clock once, when it is opened."""
+
     def __init__(self, namespace: str, run: Run, monotonic: Callable[[], float] = steady) -> None:
         self.namespace, self._run, self._monotonic = namespace, run, monotonic
         clock = run(("date", "+%s"), COMMAND_SECONDS)
@@ -64,6 +66,7 @@ class Toolbox:
         return result.output
 
     def by_hand(self, command: str) -> str:
+        """Return the kubectl command with which a person runs this `ceph` command, quoted for a message."""
         return f"`{ceph_command(self.namespace, command)}`"
 
 

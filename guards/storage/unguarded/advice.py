@@ -1,4 +1,10 @@
-"""The cause of a question about volumes, and the lines of `rollout.yaml` that answer it."""
+"""The cause of a question about volumes, and the lines of `rollout.yaml` that answer it.
+
+A `Question` is a group of volumes of which rollout.yaml does not say how they survive a rollout. Only the user knows
+the answer, so each remedy pairs a line with the condition under which it is right, for example:
+
+    if the data is outside the machines, add `- {driver: "nfs", data: external}` to the cluster's `volumes`
+"""
 
 import json
 
@@ -13,7 +19,10 @@ MOST_NAMED = 20
 
 
 def cause(question: Question) -> str:
-    """It has no count, which would change while the cause lasts."""
+    """Return the sentence that says which data is not accounted for.
+
+    It does not count the volumes, because the text of a finding must stay the same while its cause lasts.
+    """
     if not question.volumes:
         system = f"{question.backend.kind} in namespace {printable(question.backend.namespace, 63)}"
         return f"{system} can keep data on the machines without a PersistentVolume, and nothing accounts for that"
@@ -57,6 +66,7 @@ def local_cause(bound: BoundVolume, node: str) -> str:
 
 
 def local_answers(bound: BoundVolume, policy: Policy) -> tuple[Remedy, ...]:
+    """Return the remedies for a node-local volume that holds its own machine."""
     claim = bound.volume.claim
     fix = safe(f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)")
     remedies = [fix]
@@ -80,6 +90,7 @@ def _external(selector: Selector) -> Remedy:
 
 
 def _check(question: Question, policy: Policy) -> Remedy:
+    """Return the remedy that declares one of the user's checks as the protection of these volumes."""
     _, storage_class = question.selector
     # The check of a storage system passes with a single replica, so it is never proposed for a class.
     is_obvious = storage_class is None and len(policy.cluster_checks) == 1
@@ -122,13 +133,17 @@ def _waive(waiver: str) -> str:
 
 
 def _entry(kind: StorageKind, namespace: str) -> str:
+    """Return the instruction to add a `storage` entry for this system."""
     where = "" if namespace == NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
     line = f"- {{kind: {kind}{where}, disks: wiped}}"
     return f"add `{line}` to the cluster's `storage`, with `kept` if the disks return with their data"
 
 
 def _add(selector: Selector, answer: str) -> str:
-    """Names are quoted, because YAML would read `no` or `2024` as another type."""
+    """Return the instruction to add a line to `volumes`, with an `answer` such as `data: external`.
+
+    Names are quoted, because YAML would read `no` or `2024` as another type.
+    """
     fields = []
     for key, name in zip(("driver", "storageClass"), selector, strict=True):
         if name is not None:

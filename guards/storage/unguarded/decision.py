@@ -1,4 +1,16 @@
-"""Decide which bound volumes nothing accounts for, and whether they hold a run. No I/O."""
+"""Decide which bound volumes nothing accounts for, and whether they hold a run. No I/O.
+
+rollout.yaml accounts for a volume with a `storage` entry for its system, or with a *line* (a `Declaration`) that
+selects it by driver, by StorageClass or by both. The most specific line applies:
+
+    volumes:
+      - {driver: nfs, data: external}
+      - {storageClass: scratch, data: disposable}
+      - {driver: io.openebs.csi-mayastor, check: mayastor}
+
+The remaining volumes are grouped into *questions*, each of which the user can answer with one more line. A question
+either holds the whole run or is a warning. Apart from that, a node-local volume can hold the machine that it is on.
+"""
 
 from collections.abc import Iterable, Mapping, Set
 from dataclasses import dataclass, replace
@@ -28,7 +40,7 @@ class Policy:
     entries: tuple[Entry, ...] = ()
     declarations: tuple[Declaration, ...] = ()
     checks: tuple[Check, ...] = ()
-    """The user's own checks. That of a `storage` entry proves nothing about another system."""
+    """The user's own checks. The checks of a `storage` entry are left out, as they cover only that system."""
     waivers: tuple[str, ...] = ()
     workloads: bool = False
 
@@ -53,7 +65,10 @@ class Policy:
         return any(system_name(entry.kind, entry.namespace) == system for entry in self.entries)
 
     def waives_claim(self, claim: str) -> bool:
-        """A pattern for drivers or classes, such as `c*`, must not match a claim by accident."""
+        """Return whether a waiver for single claims matches this claim.
+
+        Other waivers are ignored, so that a pattern for drivers or classes, such as `c*`, cannot match `claim/...`.
+        """
         return is_waived((waiver for waiver in self.waivers if waiver.startswith(ONE_CLAIM)), RULE, f"claim/{claim}")
 
 
@@ -180,13 +195,15 @@ def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:
     if not policy.local_volumes or question.backend.place is not Place.MACHINES:
         return False
     if any(bound.volume.source.has_one_replica for bound in question.volumes):
-        return True  # a check without a line guards no more than one for the whole driver
-    # A config from before `volumes` could not state what a check is for, so any check may be the one.
+        return True  # a storage system's check passes until a single replica is wiped
+    # A config that predates `volumes` cannot say which check protects which volumes, so any check is accepted if all
+    # the pools have one. A check whose pool is "" applies to every pool.
     checked = {check.pool for check in policy.checks}
     return "" not in checked and not checked.issuperset(pools)
 
 
 def _needs_an_answer(bound: BoundVolume, declaration: Declaration | None, policy: Policy) -> bool:
+    """Return whether the volume belongs in a question to the user."""
     if policy.has_entry(bound.backend.system) or policy.waives_claim(bound.volume.claim):
         return False
     if bound.nodes:
@@ -199,7 +216,11 @@ def _needs_an_answer(bound: BoundVolume, declaration: Declaration | None, policy
 
 
 def _escapes_the_check(bound: BoundVolume, declaration: Declaration | None) -> bool:
-    """A single replica is healthy until it is wiped. Only a line for its class says that the application has copies."""
+    """Return whether the volume has a single replica, and only a check for its whole driver to protect it.
+
+    Such a check passes until the replica is wiped. A line for the volume's StorageClass is trusted, because with it the
+    user states that the application keeps copies of its own.
+    """
     if declaration is None or not declaration.check:
         return False
     has_one_replica = bound.volume.source.has_one_replica or bound.backend.never_replicates
@@ -243,6 +264,7 @@ def _declaration_for(bound: BoundVolume, lines: Mapping[Selector, Declaration], 
 
 
 def _releases_its_machine(bound: BoundVolume, declaration: Declaration | None) -> bool:
+    """Return whether this line of `volumes` allows the machine that has a node-local volume to be removed."""
     if declaration is None or _escapes_the_check(bound, declaration):
         return False
     if declaration.data is Data.DISPOSABLE or declaration.storage_class is not None:

@@ -1,4 +1,8 @@
-"""What a PersistentVolume shows about where its data is. A driver that is not listed here is unknown."""
+"""What a PersistentVolume shows about where its data is. A driver that is not listed here is unknown.
+
+The result is a `Backend`, which says whether the data is on the cluster's machines, where a rollout can wipe it. For
+most drivers the name is enough. Ceph and NFS can be served from inside or outside the cluster, so they need more facts.
+"""
 
 import re
 from collections.abc import Set
@@ -31,6 +35,8 @@ _SERVICE = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")
 
 
 class Place(Enum):
+    """Where a volume's data is: on the cluster's machines, outside them, or possibly either."""
+
     MACHINES = auto()
     EXTERNAL = auto()
     UNKNOWN = auto()
@@ -61,7 +67,11 @@ class Backend:
         return self.driver in _NODE_LOCAL or self.driver in _PATHS
 
     def can_be_external(self, *, is_pinned: bool = False) -> bool:
-        """An affinity for one Node proves little, because a zone or a hypervisor may have only that Node."""
+        """Return whether the data could be outside the machines, so that `data: external` is worth offering.
+
+        `is_pinned` says that the volume's affinity selects a single Node. For most drivers that proves little, because
+        the affinity may name a zone or a hypervisor that has only that Node.
+        """
         if self.kind is StorageKind.LINSTOR:
             return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
         if self.driver in _PATHS:
@@ -76,6 +86,7 @@ class Cephs:
     external: Set[str] = frozenset()
     """The namespaces whose CephCluster only stands for a Ceph elsewhere."""
     others: Place = Place.MACHINES
+    """Where the data of the CephClusters in all other namespaces is assumed to be."""
 
 
 def backend_of_system(kind: StorageKind, namespace: str) -> Backend:
@@ -90,11 +101,12 @@ def is_ceph(source: Source) -> bool:
 
 
 def system_name(kind: StorageKind, namespace: str) -> str:
-    """Only Rook can run several systems in one cluster."""
+    """Return the name of a storage system. Rook's includes the namespace, because a cluster can have several."""
     return f"{kind}/{namespace}" if kind is StorageKind.ROOK else str(kind)
 
 
 def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backend:
+    """Return the backend of a volume's source. `node_addresses` reveal an NFS server that is one of the Nodes."""
     driver = source.driver
     if kind := _WITH_AN_ENTRY.get(driver):
         return Backend(driver, Place.MACHINES, kind, NAMESPACES[kind])
@@ -108,7 +120,11 @@ def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backen
 
 
 def _ceph(source: Source, prefix: str, cephs: Cephs) -> Backend:
-    """The prefix is the namespace of Rook's operator, which can serve several CephClusters, so it is the last guess."""
+    """Return the backend of a Ceph volume, with the likeliest namespace of its CephCluster.
+
+    `prefix` is the start of the driver's name, as in `rook-ceph.rbd.csi.ceph.com`. It is the namespace of Rook's
+    operator, which can serve CephClusters in other namespaces, so it is used only if the volume gives no better hint.
+    """
     # Rook's cluster ID is the CephCluster's namespace, except for a RADOS namespace or a subvolume group.
     named = "" if _GENERATED_ID.fullmatch(source.cluster_id) else source.cluster_id
     if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.

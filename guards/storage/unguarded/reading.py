@@ -1,4 +1,12 @@
-"""Read what the decision needs from a workload cluster."""
+"""Read a workload cluster's volumes and storage systems, to find the data that a rollout could wipe unnoticed.
+
+A volume is *accounted for* if rollout.yaml says what protects it: a `storage` entry, or a line under `volumes` that
+names a check or calls the data external or disposable. Any other volume that may be on the machines is *unguarded*.
+This module collects the facts in an `Inventory`, and `decision` and `systems` classify them.
+
+In all functions, `policy` is what rollout.yaml states, and `covered` has the claims, as `NAMESPACE/NAME`, whose
+node-local volumes a `storage` entry looks after.
+"""
 
 from collections.abc import Collection, Set
 from dataclasses import dataclass, replace
@@ -28,32 +36,44 @@ from guards.storage.volumes import (
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
+    """The places where a workload cluster may keep data."""
+
     volumes: list[BoundVolume]
     systems: list[Backend]
+    """The storage systems that run on the machines, but have no `storage` entry."""
 
     def unguarded(self, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
+        """Return the volumes and systems of this inventory that the policy does not account for."""
         result = unguarded(self.volumes, policy, covered)
         of_systems = system_questions(self.systems, self.volumes, result.questions, policy)
         return replace(result, questions=(*result.questions, *of_systems))
 
 
 def read_unguarded(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
-    """Return the volumes and systems that nothing accounts for; see `unguarded`. Raises KubeError."""
+    """Read the cluster, and return the volumes and systems that nothing accounts for. Raises KubeError."""
     return read_inventory(reader, policy, covered).unguarded(policy, covered)
 
 
 def read_inventory(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Inventory:
-    """Return the systems and the volumes that outlive their pod, unless all are accounted for. Raises KubeError."""
+    """Read the bound volumes and the storage systems. Raises KubeError.
+
+    Ephemeral volumes are left out, because they are deleted with their pod anyway. Recognizing them takes a list of all
+    claims. If everything is accounted for, that request is skipped, and the inventory is empty.
+    """
     volumes = _bound_volumes(reader)
     systems = systems_on_the_machines(reader, policy) if policy.all_volumes else []
     if not systems and unguarded(volumes, policy, covered) == Unguarded():
-        return Inventory([], [])  # this saves the list of all claims
+        return Inventory([], [])
     ephemeral = ephemeral_claims(reader)
     return Inventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
 
 
 def volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
-    """Return `local_volumes` without those of an external Ceph, whose zone may have one Node. Raises KubeError."""
+    """Return the volumes whose data is on the disks of a single Node. Raises KubeError.
+
+    A volume of an external Ceph can be restricted to a zone. If that zone has one Node, the volume looks node-local
+    although its data is elsewhere, so it is left out. Pass `nodes` if they have been listed already.
+    """
     pinned = local_volumes(reader, nodes)
     if not any(is_ceph(local.volume.source) for local in pinned):
         return pinned
@@ -62,6 +82,7 @@ def volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> l
 
 
 def _bound_volumes(reader: Client) -> list[BoundVolume]:
+    """Return each bound PersistentVolume with its storage backend and, if it is node-local, its Nodes."""
     volumes = [volume for volume in reader.list(VOLUME, "", "", read_volume) if volume.bound]
     if not volumes:
         return []
@@ -81,11 +102,15 @@ def _bound_volumes(reader: Client) -> list[BoundVolume]:
 
 
 def _cephs(reader: Client) -> Cephs:
+    """Find out which of Rook's CephClusters only connect to a Ceph outside the machines.
+
+    The volumes do not show this, because they have the same driver either way.
+    """
     try:
         clusters = reader.list(CEPH_CLUSTER, "", "", dict)
     except NotServed:
         return Cephs()
-    except Forbidden:  # an earlier `connect` did not grant it
+    except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
         return Cephs(others=Place.UNKNOWN) if _rook_runs_no_ceph(reader) else Cephs()
     external, internal = set[str](), set[str]()
     for cluster in clusters:
@@ -95,7 +120,11 @@ def _cephs(reader: Client) -> Cephs:
 
 
 def _rook_runs_no_ceph(reader: Client) -> bool:
-    """The operator's pod shows that Rook is in service, and has the labels that are expected here."""
+    """Return whether Rook's operator has a pod, but no Ceph monitor or OSD has one.
+
+    Finding no daemons proves nothing by itself, because Rook may be shut down or may use other labels. Finding the
+    operator's pod rules out both.
+    """
     if any(reader.list(POD, "", labels, bool) for labels in (MONITORS, OSDS)):
         return False
     return bool(reader.list(POD, "", OPERATOR, bool))

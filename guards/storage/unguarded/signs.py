@@ -1,4 +1,8 @@
-"""Find the storage systems of a workload cluster, whether or not they have volumes."""
+"""Find the storage systems of a workload cluster, whether or not they have volumes.
+
+A system can have data without any PersistentVolume, such as the buckets of a Ceph object store. It is recognized by its
+custom resources, or by its pods if the account may not list those resources.
+"""
 
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
@@ -27,7 +31,7 @@ _PODS = {
 
 
 def systems_on_the_machines(reader: Client, policy: Policy) -> list[Backend]:
-    """Return the systems that have no entry. Raises KubeError."""
+    """Return the systems that use the machines' disks, but have no `storage` entry. Raises KubeError."""
     systems = []
     for kind in _PODS:
         if policy.has_entry(kind):
@@ -40,11 +44,12 @@ def systems_on_the_machines(reader: Client, policy: Policy) -> list[Backend]:
 
 
 def _namespaces(reader: Client, kind: StorageKind) -> set[str]:
+    """Return the namespaces in which a storage system of this kind runs."""
     try:
         namespaces = set(reader.list(SIGNS[kind], "", "", namespace_with_data))
     except NotServed:
         return set()
-    except Forbidden:  # an earlier `connect` did not grant it
+    except Forbidden:  # an account that an earlier release created lacks this permission
         return _of_pods(reader, kind)
     if namespaces and kind is StorageKind.LINSTOR:  # satellites have no namespace
         return _of_pods(reader, kind) or {NAMESPACES[kind]}
@@ -52,6 +57,7 @@ def _namespaces(reader: Client, kind: StorageKind) -> set[str]:
 
 
 def _of_pods(reader: Client, kind: StorageKind) -> set[str]:
+    """Return the namespaces of the pods with which this kind of system serves the machines' disks."""
     return set(reader.list(POD, "", _PODS[kind], namespace_with_data))
 
 

@@ -1,4 +1,9 @@
-"""Decide which storage systems on the machines need an answer for data that has no bound volume. No I/O."""
+"""Decide which storage systems on the machines need an answer for data that has no bound volume. No I/O.
+
+For example, a Ceph that serves only buckets has no PersistentVolume, yet a rollout would wipe its disks. If
+rollout.yaml says nothing about such a system, the user gets a `Question` about the system itself, and answers it with a
+`storage` entry or a line under `volumes`.
+"""
 
 from collections.abc import Collection, Iterable
 
@@ -15,7 +20,8 @@ def system_questions(
     """Return the questions about these systems, which have no entry. `asked` are those about the volumes."""
     pending = set()
     for question in asked:
-        # It offers the same entry, which answers both. A run leaves out a node-local one that it does not reach.
+        # A question about a system's volumes already proposes its entry, so a second question is not needed. One about
+        # node-local volumes does not count, because a run drops it unless their machines are to be replaced.
         if not question.is_node_local and not is_waived(policy.waivers, RULE, question.name):
             pending.add(question.backend.system)
     questions = []
@@ -27,10 +33,11 @@ def system_questions(
 
 
 def _is_answered(backend: Backend, drivers_in_use: Collection[str], policy: Policy) -> bool:
+    """Return whether the system's data is covered by a line of `volumes`, or by the questions about its volumes."""
     # Ceph can also serve objects and other clusters, so giving up its volumes does not give up all its data.
     has_only_volumes = backend.kind is not StorageKind.ROOK
     if has_only_volumes and drivers_in_use:
-        return True  # each of them needs an answer of its own
+        return True  # all its data is in volumes, which `decision` examines
     for line in policy.declarations:
         if not line.driver or line.storage_class is not None:
             continue
