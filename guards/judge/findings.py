@@ -1,4 +1,8 @@
-"""The output of the rules, and the form of a rule."""
+"""The output of the rules, and the form of a rule.
+
+A rule examines the machine that a pool would create next, and yields a `Finding` for each fault. The same rules serve
+runs and the *offline* commands, such as `verify`, which read only files. A finding's `Level` tells each how to react.
+"""
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
@@ -34,7 +38,7 @@ class Finding:
     name: str = ""
     """The NAME of the waiver `RULE/NAME`. By default it is the name of `of`."""
     topic: str = ""
-    """A few words that can stand for the text, if it is normal that this is not checked offline."""
+    """A short form of the text, for something that offline commands normally cannot check."""
 
     @property
     def waiver(self) -> str:
@@ -42,7 +46,7 @@ class Finding:
 
     @property
     def identity(self) -> object:
-        """What is equal for two findings that say the same about the same value."""
+        """A key for removing duplicates. It is equal for findings that say the same about the same value."""
         return id(self.of), self.at.place, self.text
 
 

@@ -1,4 +1,8 @@
-"""The rules that every image exists which a new machine needs."""
+"""The rules that check that every image which a new machine needs exists.
+
+`os_images` and `talos_images` find the images, and the caller supplies the function that looks them up. An offline
+command has no such function, so it reports only the addresses that cannot be valid.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -14,7 +18,7 @@ from guards.talos.versions import minor
 
 OFFLINE = "whether the images exist; a run looks them up if preconditions.images is on"
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
-_ENDINGS = {
+_WORDING_BY_STATUS = {
     Status.FAILED: (Level.ERROR, "does not exist", "publish it, or correct the address in git"),
     Status.UNKNOWN: (Level.UNKNOWN, "may be missing", "make it reachable from the step pods"),
     Status.SKIPPED: (Level.NOT_CHECKED, "cannot be looked up", ""),
@@ -23,7 +27,7 @@ _ENDINGS = {
 
 
 def os_image(successor: Successor) -> Iterator[Finding]:
-    """The images that the infrastructure template names exist."""
+    """Check that the images that the infrastructure template names exist."""
     template = successor.infrastructure
     images = list(os_images(template, successor.version.text(), live=successor.means.live)) if template else []
     if images:
@@ -38,7 +42,7 @@ def os_image(successor: Successor) -> Iterator[Finding]:
 
 
 def installer_image(successor: Successor) -> Iterator[Finding]:
-    """The Talos installer exists."""
+    """Check that the Talos installer exists."""
     config = successor.talos
     if config is None:
         return
@@ -58,7 +62,7 @@ def installer_image(successor: Successor) -> Iterator[Finding]:
 
 
 def kubernetes_image(successor: Successor) -> Iterator[Finding]:
-    """The kubelet and the other components are published in this version."""
+    """Check that the kubelet and the other components are published in this version."""
     yield from _look_up(successor, (*component_images(successor), *_kubeadm_images(successor)))
 
 
@@ -111,7 +115,7 @@ def _offline_failure(image: Image) -> Problem | None:
 
 
 def _finding(need: Needed, problem: Problem) -> Finding:
-    level, state, fix = _ENDINGS[problem.status]
+    level, state, fix = _WORDING_BY_STATUS[problem.status]
     if problem.fix:
         fix = problem.fix
         if level is Level.ERROR:

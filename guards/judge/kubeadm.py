@@ -1,4 +1,11 @@
-"""The warnings for kubeadm pools: scripts that install another Kubernetes, and a provider that is too old for it."""
+"""The warnings for kubeadm pools: scripts that install another Kubernetes, and a provider that is too old for it.
+
+Under kubeadm, a pool's `version` installs nothing. The programs come from the OS image or from a boot script, which is
+easily forgotten in an upgrade.
+
+Recent Kubernetes versions also need a new ClusterRoleBinding, which the control-plane provider must create during the
+upgrade. With an older provider, the rollout gets stuck.
+"""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -20,7 +27,7 @@ _NEEDS_BINDING = {(1, 33): 12, (1, 34): 8, (1, 35): 5, (1, 36): 1}
 ClusterRoleBinding `kubeadm:apiserver-kubelet-client`. Later minor versions all need it.
 """
 _CREATES_BINDING = {(1, 11): 11, (1, 12): 8, (1, 13): 2}
-"""The same for the releases of the kubeadm control-plane provider that create it in an upgrade.
+"""The first patch of each minor version of the kubeadm control-plane provider that creates this binding.
 
 Source of both: the troubleshooting page of Cluster API 1.14, and workload_cluster_rbac.go at these tags.
 """
@@ -28,7 +35,7 @@ _PROVIDER_IMAGE = re.compile(r"(?:.*/)?kubeadm-control-plane-controller(?:-\w+)?
 
 
 def commands_of_another_version(successor: Successor) -> Iterator[Finding]:
-    """A script that installs Kubernetes at boot names this version. It is a guess."""
+    """Warn if a boot script seems to install another Kubernetes version than the pool's."""
     config = successor.kubeadm
     wanted = numbers_of(successor.version.text())
     if config is None or not wanted:
@@ -53,7 +60,10 @@ def _scripts(config: Part) -> Iterator[tuple[str, Node]]:
 
 
 def provider_too_old(successor: Successor) -> Iterator[Finding]:
-    """The provider creates the ClusterRoleBinding that the new version needs. It may have been created by hand."""
+    """Warn if the upgrade needs the ClusterRoleBinding, and the provider is too old to create it.
+
+    This is not an error, because the user may have created the binding by hand.
+    """
     before = successor.before
     version = successor.version.text()
     provider = numbers_of(successor.kubeadm_provider)

@@ -1,4 +1,8 @@
-"""Find the images that an infrastructure machine template names, by the names of its fields."""
+"""Find the images that an infrastructure machine template names, by the names of its fields.
+
+Every provider has its own schema, so fields such as `image.url` are recognized by pattern. Tinkerbell is handled
+separately, because it embeds the address in a text template, or assembles it from several fields.
+"""
 
 import re
 from collections.abc import Iterator
@@ -11,7 +15,7 @@ from guards.judge.successor import Part
 from guards.shared.located import Node
 
 _ADDRESS = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
-_OF_A_DISK = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
+_DISK_IMAGE_FIELD = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
 """KubeVirt's disks, and the image of a Docker machine, which may have been loaded without a registry."""
 _NOT_A_REFERENCE_YET = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
 """In a file, a container image that a template engine, a secret store or Kustomize may yet fill in."""
@@ -29,8 +33,11 @@ class Needed:
     """An image that a new machine needs."""
 
     what: str
+    """The image's role in messages, such as `OS image`."""
     of: Part
+    """The object that names the image."""
     at: Node
+    """The value in that object, for its file and line."""
     image: Image
     named: bool = True
     """False if it follows from the Kubernetes version."""
@@ -55,7 +62,10 @@ def is_reference(of: Part, text: str) -> bool:
 
 
 def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
-    """Yield the images that the template gives an address for: any URL in a field such as `image.url`."""
+    """Yield the images that the template gives an address for: any URL in a field such as `image.url`.
+
+    `live` says that the template was read from a cluster, so that nothing will replace a variable in it any more.
+    """
     if template.kind == "TinkerbellMachineTemplate":
         yield from _tinkerbell_images(template, version)
         return
@@ -63,8 +73,8 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
         # In a file, something may yet replace a variable.
         is_final = live or not template.is_substituted or "${" not in node.value
         if _is_image_url(field, node.value) and is_final:
-            yield from _download(template, field, node)
-        elif node.value and _OF_A_DISK.search(field) and (live or is_reference(template, node.value)):
+            yield from _files_at_url(template, field, node)
+        elif node.value and _DISK_IMAGE_FIELD.search(field) and (live or is_reference(template, node.value)):
             image = _at_address(node.value.replace("docker://", "oci://", 1))
             yield Needed("OS image", template, node, image, certain=not field.endswith("customImage"))
 
@@ -73,7 +83,7 @@ def _is_image_url(field: str, value: str) -> bool:
     return "image" in field.lower() and bool(_ADDRESS.search(field)) and "://" in value
 
 
-def _download(template: Part, field: str, node: Node) -> Iterator[Needed]:
+def _files_at_url(template: Part, field: str, node: Node) -> Iterator[Needed]:
     """Yield the OS image or the checksum file at a URL."""
     is_metal3 = template.kind == "Metal3MachineTemplate"
     if not field.endswith("checksum"):

@@ -1,4 +1,8 @@
-"""The list of rules."""
+"""The list of all rules that examine a pool's next machine, and the function that applies them.
+
+Each entry has the rule's function, the precondition under which a run reports it, and optionally another ID for
+`verify`. `on_each_server` repeats a rule for each Sidero Server whose own settings could change the result.
+"""
 
 from collections.abc import Iterable, Iterator
 

@@ -1,4 +1,8 @@
-"""Apply a rule to each Sidero Server that has patches or an Environment of its own."""
+"""Apply a rule to each Sidero Server that has patches or an Environment of its own.
+
+A pool's next machine may get any of several Servers. A *plain* Server uses the pool's configuration as it is. A
+*customized* one changes it, which can cause a fault or repair one.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -11,16 +15,19 @@ Find = Callable[[Successor], Iterable[Finding]]
 
 
 def on_each_server(find: Find) -> Find:
-    """Return the rule for every machine that the pool may get. What holds only on one Server names that Server."""
+    """Wrap a rule so that it covers every Server that the pool may get.
+
+    A finding that occurs only with a Server's own settings is prefixed with that Server's name.
+    """
 
     @wraps(find)
     def rule(successor: Successor) -> Iterator[Finding]:
-        common = {finding.identity: finding for finding in find(successor)}
-        findings = dict(common) if _may_get_a_plain_server(successor) else {}
+        pool_findings = {finding.identity: finding for finding in find(successor)}
+        findings = dict(pool_findings) if _may_get_a_plain_server(successor) else {}
         for machine in successor.once(_on_customized_servers):
             for finding in find(machine):
                 identity = finding.identity  # without the prefix, so that only the first Server is named
-                if identity not in common and finding.of is not machine.server:
+                if identity not in pool_findings and finding.of is not machine.server:
                     finding = replace(finding, text=f"on {machine.server}, {finding.text}")
                 findings.setdefault(identity, finding)
         return iter(findings.values())

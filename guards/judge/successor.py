@@ -1,4 +1,9 @@
-"""The input of the rules: what a command knows about the machine that a pool would create next."""
+"""The input of the rules: what a command knows about the machine that a pool would create next.
+
+Commands know different amounts: `verify` has the files in git, while a run has the live objects that it may read. Each
+describes the machine as a `Successor`, with a `Part` for each object that is *at hand*, and with the `Means` that it
+offers, such as talosctl. A `Node` here is a YAML value with its file and line, not a Kubernetes Node.
+"""
 
 import re
 from collections.abc import Callable, Hashable, Mapping

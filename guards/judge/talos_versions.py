@@ -1,4 +1,15 @@
-"""The rules for the Talos version: it supports the Kubernetes version, and can read the generated configuration."""
+"""The rules for the Talos version: it supports the Kubernetes version, and can read the generated configuration.
+
+Up to four Talos versions matter for a new machine:
+
+- The *declared* version is `talosVersion` in the TalosConfig.
+- The *target* version is the one for which the bootstrap provider generates the configuration.
+- The *boot* version is the one that Sidero starts from the network, and that reads the configuration first.
+- The *running* version is the one that ends up on the disk.
+
+Some are only inferred from the name of an image. A mismatch is an error if the version is certain, and otherwise a
+warning. The docstring of each rule states what must be true.
+"""
 
 import re
 from collections.abc import Iterator
@@ -230,6 +241,7 @@ def _talos_of_os_image(template: Part) -> _Talos | None:
 
 
 def _talos_of_installer(installer: Needed, *, is_run: bool) -> _Talos | None:
+    """Return the Talos version in the installer's tag. `is_run` says whether the machine is known to run it."""
     tag = tag_of(installer.image)
     version = minor(tag) if re.match(r"v1\.\d+\.\d", tag) else None
     if version is None:

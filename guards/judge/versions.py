@@ -22,17 +22,21 @@ FIRST_KUBERNETES = (1, 20)
 
 
 def version_name(successor: Successor) -> str:
-    """Return the waiver NAME of the version rules. It is not the pool's, which waives the whole configuration."""
+    """Return the NAME with which a waiver `RULE/NAME` selects the pool's version rules.
+
+    It differs from the pool's name, because a waiver with that name covers the pool's whole configuration.
+    """
     return f"{successor.pool.name}/version"
 
 
 def version_format(successor: Successor) -> Iterator[Finding]:
-    """The version is vX.Y.Z. One that does not begin like a version is a placeholder, which something replaces."""
+    """Report a version that is not vX.Y.Z. Text that does not begin like a version is taken for a placeholder."""
     version = successor.version.text()
     is_final = successor.pool.keeps_a_variable(version) or (re.match(r"[vV]?\d", version) and "${" not in version)
     if is_final and not _VERSION.fullmatch(version):
         text = f"version is {version[:40]!r}, expected vX.Y.Z such as v1.36.1"
-        # Only Talos makes an image tag of vX.Y. That the API server rejects a new one is a rule of `verify`.
+        # Talos uses the version as an image tag, so vX.Y fails there. Other workers may run with it. `verify` has a
+        # separate rule for the API server's rejection of such a version when it is newly set.
         if _TOLERATED.fullmatch(version) and not successor.is_control_plane and not successor.uses_talos:
             yield Finding(Level.WARNING, successor.pool, successor.version, text)
         else:
@@ -41,7 +45,7 @@ def version_format(successor: Successor) -> Iterator[Finding]:
 
 
 def minor_skip(successor: Successor) -> Iterator[Finding]:
-    """A control plane goes up by one minor version at most."""
+    """Report a control plane that goes up by more than one minor version."""
     if successor.is_control_plane and successor.before is None:
         text = "whether the version is a supported step from the running one; run capi-rollout plan"
         yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text, topic="the version step")
@@ -50,7 +54,7 @@ def minor_skip(successor: Successor) -> Iterator[Finding]:
 
 
 def downgrade(successor: Successor) -> Iterator[Finding]:
-    """A control plane does not go down. Going down by one minor version may revert an unfinished upgrade."""
+    """Report a downgrade of a control plane. One minor version only warns, as it may revert an unfinished upgrade."""
     text = _step_violation(successor, "downgrade")
     if successor.before is None or not text:
         return
@@ -79,7 +83,7 @@ def _step_violation(successor: Successor, rule: str) -> str:
 
 
 def worker_skew(successor: Successor) -> Iterator[Finding]:
-    """Cluster API creates a worker of this version under this control plane."""
+    """Report workers whose version Cluster API would refuse under the version of their control plane."""
     control_plane = successor.control_plane
     version = successor.version.text()
     if not (control_plane and _is_usable(version) and _is_usable(control_plane.version.text())):
@@ -97,7 +101,7 @@ def worker_skew(successor: Successor) -> Iterator[Finding]:
 
 
 def image_of_another_version(successor: Successor) -> Iterator[Finding]:
-    """An OS image that is named after a Kubernetes version is named after this one. It is a guess."""
+    """Warn if the OS image seems to be named after another Kubernetes version than the pool's."""
     wanted = numbers_of(successor.version.text())
     if not wanted or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
         return
@@ -112,7 +116,7 @@ def image_of_another_version(successor: Successor) -> Iterator[Finding]:
 
 
 def pinned_component(successor: Successor) -> Iterator[Finding]:
-    """A Talos patch does not keep the kubelet or another component at another version. That may be intended."""
+    """Warn if a Talos patch pins the kubelet or another component to a version other than the pool's."""
     wanted = numbers_of(successor.version.text())
     if len(wanted) != 3:
         return

@@ -1,4 +1,8 @@
-"""Read how a machine would be removed, for `guards.storage.contradictions`."""
+"""Read how a machine would be removed: whether it is drained, whether its disks are erased, and what may delete it.
+
+`guards.storage.contradictions` compares these facts with the `storage` entries of rollout.yaml. For example, an entry
+that says `disks: kept` is wrong if the infrastructure provider erases the disks.
+"""
 
 from guards.core.model import Machine, Pool
 from guards.kube.access import INFRASTRUCTURE, METAL3
@@ -16,7 +20,7 @@ _MODE = "automatedCleaningMode"
 
 
 def circumstances(context: Context, pool: Pool, machine: Machine, item: Object) -> Circumstances:
-    """`item` is the Machine's object. Raises KubeError."""
+    """Return how this machine would be removed. `item` is its Machine object. Raises KubeError."""
     parameters = context.parameters
     return Circumstances(
         erasure=_erasure(context, mapping(item, "spec", "infrastructureRef")),
@@ -32,6 +36,7 @@ def deletes_nodes_at_once(pool: Pool) -> bool:
 
 
 def _erasure(context: Context, infrastructure: Object) -> Erasure | None:
+    """Return what the provider of the referenced infrastructure machine does to its disks, or None if unknown."""
     kind = text(infrastructure, "kind")
     if kind == "MetalMachine":
         return BY_SIDERO
@@ -49,7 +54,10 @@ def _erasure(context: Context, infrastructure: Object) -> Erasure | None:
 
 
 def _cleaning_modes(context: Context, name: str) -> set[str]:
-    """Return the modes of a Metal3Machine and of its host. The host's counts, but Metal3 copies the other onto it."""
+    """Return the `automatedCleaningMode` of a Metal3Machine and of its BareMetalHost, as far as they can be read.
+
+    Metal3 cleans according to the host's mode. The machine's mode matters too, because Metal3 copies it to the host.
+    """
     modes = set()
     try:
         machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "Metal3Machine"), context.namespace)

@@ -62,7 +62,7 @@ class Context:
     every_pool: bool = False
     """Whether to evaluate as if every machine were to be replaced."""
     installations: dict[str, Installation] = field(default_factory=dict)
-    """What the `hosts` probe has found for `Probed.installations`."""
+    """The Talos installation that the `hosts` probe has identified on each host to reboot, by Machine name."""
     _results: dict[Hashable, Any] = field(default_factory=dict)
 
     @property
@@ -102,7 +102,7 @@ class Context:
         """Return the pool's Kubernetes object. Raise Conflict if its UID or generation has changed since the poll."""
         key = "pool", pool.uid
         if key not in self.kept or whole(self.kept[key], "metadata", "generation") != pool.generation:
-            self.kept[key] = self._read(pool)
+            self.kept[key] = self._read_pool(pool)
         item: Object = self.kept[key]
         if (required(item, "metadata", "uid"), whole(item, "metadata", "generation")) != (pool.uid, pool.generation):
             raise Conflict(f"{pool} has changed since the poll")
@@ -130,7 +130,7 @@ class Context:
             return None
         return named.kind.removesuffix("Template"), mapping(template, "spec", "template", "spec")
 
-    def _read(self, pool: Pool) -> Object:
+    def _read_pool(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:
             adapters = registry.of_kind(pool.kind)
             versions = tuple(adapter.version for adapter in adapters if adapter.provider == pool.provider)

@@ -1,4 +1,8 @@
-"""Ask the `storage` systems whether they need the disks of a freed host."""
+"""Ask the `storage` systems whether they need the disks of a freed host.
+
+A host is *freed* when its Machine is gone. If it has no BMC, its disks stay intact until it is rebooted and Sidero
+wipes it. Another Node may have failed since the machine left, so the copies are counted again before that reboot.
+"""
 
 from functools import partial
 
@@ -7,7 +11,7 @@ from guards.core.hosts.last_copies import leaving_nodes, pool_name, unwaived
 from guards.core.hosts.tracking import replacement_of
 from guards.core.poll import Poll
 from guards.probes.context import Context
-from guards.probes.volumes import for_a_failed_read, from_workload
+from guards.probes.volumes import failed_read_remedies, from_workload
 from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
@@ -16,7 +20,10 @@ from guards.storage.copies import Wipe, lost_by
 
 
 def storage_risks(context: Context, poll: Poll, host: FreedHost) -> tuple[DataRisk, ...]:
-    """Return the unwaived data that has no good copy on a Node that stays, and the systems that cannot be read."""
+    """Return the risks of wiping this host, except those that the user has waived.
+
+    A risk is either data that has no good copy on a remaining Node, or a storage system that cannot be read.
+    """
     record = replacement_of(poll, host)
     wipe = Wipe(host.node, leaving_nodes(poll), (record and record.departed_at) or host.since)
     risks = []
@@ -24,7 +31,7 @@ def storage_risks(context: Context, poll: Poll, host: FreedHost) -> tuple[DataRi
         last_copies = from_workload(context, KUBECONFIGS, partial(lost_by, wipe, entry))
         if isinstance(last_copies, str):
             cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies, 400)}"
-            risks.append(DataRisk(pool_name(poll, host), cause, for_a_failed_read(context, last_copies)))
+            risks.append(DataRisk(pool_name(poll, host), cause, failed_read_remedies(context, last_copies)))
             continue
         for copy in last_copies:
             remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in copy.remedies)

@@ -1,4 +1,7 @@
-"""Read the release of the kubeadm control-plane provider. A run has no right to it, but the user of `plan` may."""
+"""Read the release of the kubeadm control-plane provider, so that `guards.judge.kubeadm` can warn if it is too old.
+
+This takes a list of the Deployments in all namespaces. A run lacks that permission, but a user of `plan` may have it.
+"""
 
 from guards.judge.kubeadm import provider_release
 from guards.kube.access import Kind

@@ -1,4 +1,9 @@
-"""Prove before a permit that the run can reach and identify the hosts that it is to reboot (`hosts.rebootFreed`)."""
+"""Prove before a permit that the run can reach and identify the hosts that it is to reboot (`hosts.rebootFreed`).
+
+Sidero wipes a released host by power-cycling it, so a host without a BMC normally fails the `hosts` precondition. With
+`rebootFreed`, the run reboots such a host through the Talos API instead. The host passes if the Talos installation at
+one of its addresses reports the host's own UUID.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -20,12 +25,12 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
     The installation that answers on such a host is added to the context. A host that was freed without a run keeps its
     problem, because no run reboots it.
     """
-    going: dict[str, Machine] = {}
+    outdated_machines: dict[str, Machine] = {}
     for pool in context.snapshot.pools:
         if pool.reference in inventory.templates:
-            going |= {machine.name: machine for machine in machines_to_replace(context.snapshot, pool)}
-    to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in going]
-    addresses = {host.name: (*going[host.machine].addresses, *host.addresses) for host in to_reboot}
+            outdated_machines |= {machine.name: machine for machine in machines_to_replace(context.snapshot, pool)}
+    to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in outdated_machines]
+    addresses = {host.name: (*outdated_machines[host.machine].addresses, *host.addresses) for host in to_reboot}
 
     problems: dict[str, Problem | None] = {}
     talos = context.tools.hosts
@@ -37,7 +42,7 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
     else:
         answers = talos.identify(addresses)
         for host in to_reboot:
-            answer = _own_answer(host, answers[host.name])
+            answer = _find_installation(host, answers[host.name])
             if isinstance(answer, Installation):
                 context.installations[host.machine] = answer
             problems[host.name] = answer if isinstance(answer, Problem) else None
@@ -54,6 +59,7 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
 
 
 def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
+    """Return why the run's Talos credential cannot be used, or None if it can."""
     try:
         return unusable(talos.credential(), context.snapshot.taken_at, context.parameters)
     except NoCredential:
@@ -63,18 +69,19 @@ def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
         return error.problem
 
 
-def _own_answer(host: Host, answers: Iterable[Installation | Unanswered]) -> Installation | Problem:
-    seen = []
+def _find_installation(host: Host, answers: Iterable[Installation | Unanswered]) -> Installation | Problem:
+    """Return the installation that runs on this host, or a problem that says what each of its addresses answered."""
+    failures = []
     may_recover = False
     for answer in answers:
         if isinstance(answer, Unanswered):
-            seen.append(answer.text)
+            failures.append(answer.text)
             may_recover = may_recover or answer.why is NoAnswer.UNREACHABLE
         elif answer.runs_on(host.name):
             return answer
         else:
-            seen.append(f"{answer.address}: the host has the UUID {answer.uuid}")
-    details = "; ".join(seen) or "it has no IP address"
+            failures.append(f"{answer.address}: the host has the UUID {answer.uuid}")
+    details = "; ".join(failures) or "it has no IP address"
     return Problem(
         f"has no power management, and does not identify itself to the run ({details})",
         "let the run's pods reach its Talos API, or waive this and reboot it by hand",

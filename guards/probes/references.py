@@ -22,23 +22,23 @@ _METAL3_REFERENCES = ("dataTemplate", "userData", "metaData", "networkData")
 def references(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield each template or Secret that is missing, or that the caller may not read."""
     templates, secrets = _direct_references(context, pool)
-    for named in templates:  # grows with the templates that these refer to
-        spec = _spec_of(context, pool, named)
+    for template_ref in templates:  # grows with the templates that these refer to
+        spec = _spec_of(context, pool, template_ref)
         if isinstance(spec, Outcome):
             yield spec
             continue
-        if named.group == BOOTSTRAP:
+        if template_ref.group == BOOTSTRAP:
             secrets += _secrets_in(spec)
-        for key, name, namespace in _metal3_references(named, spec):
+        for key, name, namespace in _metal3_references(template_ref, spec):
             if namespace not in ("", context.namespace):
-                message = f"{key} of {named} is in another namespace"
+                message = f"{key} of {template_ref} is in another namespace"
                 yield Outcome("missing-secret", Status.SKIPPED, pool.reference, name, message)
             elif key == "dataTemplate":
-                templates.append(Reference(named.group, "Metal3DataTemplate", name))
+                templates.append(Reference(template_ref.group, "Metal3DataTemplate", name))
             else:
                 secrets.append((name, ""))
     for name, key in dict.fromkeys(secrets):
-        yield from _secret(context, pool, name, key)
+        yield from _check_secret(context, pool, name, key)
 
 
 def _direct_references(context: Context, pool: Pool) -> tuple[list[Reference], list[tuple[str, str]]]:
@@ -55,46 +55,53 @@ def _direct_references(context: Context, pool: Pool) -> tuple[list[Reference], l
     return [infrastructure], []
 
 
-def _spec_of(context: Context, pool: Pool, named: Reference) -> Object | Outcome:
+def _spec_of(context: Context, pool: Pool, template_ref: Reference) -> Object | Outcome:
     """Return a template's `spec.template.spec`, or the precondition result if it is missing or unreadable."""
     try:
-        template = context.template(named)
+        template = context.template(template_ref)
     except NotServed as error:
-        message = f"the kind of {named} is not served ({error})"
-        fix = safe(f"install the provider of {named.kind}, or correct the reference in git")
-        return Outcome("missing-template", Status.FAILED, pool.reference, named.name, message, remedies=(fix,))
+        message = f"the kind of {template_ref} is not served ({error})"
+        fix = safe(f"install the provider of {template_ref.kind}, or correct the reference in git")
+        return Outcome("missing-template", Status.FAILED, pool.reference, template_ref.name, message, remedies=(fix,))
     except Unauthenticated:
         raise
     except Forbidden:
-        return _unreadable_template(context, pool, named)
+        return _unreadable_template(context, pool, template_ref)
     if template is None or is_deleting(template):
-        return _missing_template(context, pool, named, deleting=template is not None)
+        return _missing_template(context, pool, template_ref, deleting=template is not None)
     return mapping(template, "spec", "template", "spec")
 
 
-def _unreadable_template(context: Context, pool: Pool, named: Reference) -> Outcome:
+def _unreadable_template(context: Context, pool: Pool, template_ref: Reference) -> Outcome:
     """Return the precondition result for a template that the run has no permission to list.
 
     If the template belongs to a configured provider, the generated Role should have allowed this. The result is then
     UNKNOWN, which blocks permits. For any other template it is SKIPPED, which does not.
     """
     adapter = registry.of_provider(context.parameters.control_plane_provider)
-    known = named.group != BOOTSTRAP or (adapter is not None and named.kind == adapter.bootstrap_template.name)
+    known = template_ref.group != BOOTSTRAP or (
+        adapter is not None and template_ref.kind == adapter.bootstrap_template.name
+    )
     fix = "check `infrastructure` in rollout.yaml, export and sync" if known else "grant that to check it"
-    message = f"{named}: listing {pluralized(named.kind)} in namespace {context.namespace} is forbidden"
+    message = f"{template_ref}: listing {pluralized(template_ref.kind)} in namespace {context.namespace} is forbidden"
     status = Status.UNKNOWN if known else Status.SKIPPED
-    return Outcome("missing-template", status, pool.reference, named.name, message, remedies=(safe(fix),))
+    return Outcome("missing-template", status, pool.reference, template_ref.name, message, remedies=(safe(fix),))
 
 
-def _missing_template(context: Context, pool: Pool, named: Reference, *, deleting: bool) -> Outcome:
+def _missing_template(context: Context, pool: Pool, template_ref: Reference, *, deleting: bool) -> Outcome:
     state = "is being deleted" if deleting else f"does not exist in namespace {context.namespace}"
-    message = f"{named} {state}, so no replacement can be created"
+    message = f"{template_ref} {state}, so no replacement can be created"
     return Outcome(
-        "missing-template", Status.FAILED, pool.reference, named.name, printable(message, 600), remedies=_create(named)
+        "missing-template",
+        Status.FAILED,
+        pool.reference,
+        template_ref.name,
+        printable(message, 600),
+        remedies=_creation_remedies(template_ref),
     )
 
 
-def _create(missing: object) -> tuple[Remedy, ...]:
+def _creation_remedies(missing: object) -> tuple[Remedy, ...]:
     return (safe(f"create {printable(str(missing), 400)}, or correct the reference in git"),)
 
 
@@ -105,9 +112,9 @@ def _secrets_in(config: Object) -> list[tuple[str, str]]:
     return [(text(source, "name"), text(source, "key")) for source in sources if text(source, "name")]
 
 
-def _metal3_references(named: Reference, spec: Object) -> list[tuple[str, str, str]]:
+def _metal3_references(template_ref: Reference, spec: Object) -> list[tuple[str, str, str]]:
     """Return the field, name and namespace of each object that a Metal3MachineTemplate refers to."""
-    if named.kind != "Metal3MachineTemplate":
+    if template_ref.kind != "Metal3MachineTemplate":
         return []
     keys = [key for key in _METAL3_REFERENCES if text(spec, key, "name")]
     return [(key, text(spec, key, "name"), text(spec, key, "namespace")) for key in keys]
@@ -123,7 +130,8 @@ def _keys_of(context: Context, name: str) -> frozenset[str] | None:
     return frozenset(mapping(context.cluster.get(SECRET, context.namespace, name), "data"))
 
 
-def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
+def _check_secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outcome]:
+    """Yield an outcome if the Secret is missing, is unreadable or lacks `key`. An empty `key` requires no key."""
     where = f"Secret {context.namespace}/{printable(name, 253)}"
     try:
         keys = context.shared((SECRET, name), lambda: _keys_of(context, name))
@@ -136,4 +144,6 @@ def _secret(context: Context, pool: Pool, name: str, key: str) -> Iterator[Outco
         problem = f"has no key {printable(key, 253)}" if key and key not in keys else ""
     if problem:
         message = f"{where} {problem}, so a replacement cannot start"
-        yield Outcome("missing-secret", Status.FAILED, pool.reference, name, message, remedies=_create(where))
+        yield Outcome(
+            "missing-secret", Status.FAILED, pool.reference, name, message, remedies=_creation_remedies(where)
+        )

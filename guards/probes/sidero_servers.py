@@ -1,4 +1,8 @@
-"""Read how far Sidero Metal has come with freed Servers. No spec is kept, because it can hold a BMC password."""
+"""Read how far Sidero Metal has come with wiping the Servers whose machines have left.
+
+A released Server loses its ServerBinding, boots Sidero's agent from the network, is wiped by that agent, and is then
+marked as clean. A Server's spec can hold its BMC password, so no function returns or quotes the spec.
+"""
 
 from collections.abc import Collection
 
@@ -14,7 +18,7 @@ BOOT_SERVICE = "kubernetes.io/service-name=sidero-http"
 def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str, ServerState]:
     """Return the state of those of the named Servers that exist. Raises KubeError."""
     metal_machines = cluster.list(cluster.discovered(INFRASTRUCTURE, "MetalMachine"), "", "", _server_reference)
-    servers = dict(cluster.list(cluster.discovered(SIDERO, "Server"), "", "", _named))
+    servers = dict(cluster.list(cluster.discovered(SIDERO, "Server"), "", "", _with_name))
     # The bindings come last, because a new one is the first sign that a Server is in use again.
     bound = cluster.list(cluster.discovered(INFRASTRUCTURE, "ServerBinding"), "", "", _name)
 
@@ -55,7 +59,10 @@ def boot_service_nodes(cluster: ManagementCluster) -> list[str] | None:
 
 
 def _is_wiping(server: Object) -> bool:
-    """Sidero's agent keeps this condition False with its heartbeats. For a Server without a BMC, nothing else does."""
+    """Return whether Sidero's agent is wiping the Server.
+
+    The agent's heartbeats keep the PowerCycle condition False. On a Server without a BMC, nothing else has that effect.
+    """
     for condition in items(server, "status", "conditions"):
         if text(condition, "type") == "PowerCycle":
             return text(condition, "status") == "False"
@@ -66,10 +73,11 @@ def _name(item: Object) -> str:
     return required(item, "metadata", "name")
 
 
-def _named(item: Object) -> tuple[str, Object]:
+def _with_name(item: Object) -> tuple[str, Object]:
     return _name(item), item
 
 
 def _server_reference(metal_machine: Object) -> tuple[str, str]:
+    """Return a MetalMachine's name for messages, and the name of the Server in its `serverRef`."""
     name = f"MetalMachine {text(metal_machine, 'metadata', 'namespace')}/{_name(metal_machine)}"
     return name, text(metal_machine, "spec", "serverRef", "name")

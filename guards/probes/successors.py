@@ -1,4 +1,9 @@
-"""Give the rules of `guards.judge` a pool's live objects, and turn their findings into precondition outcomes."""
+"""Give the rules of `guards.judge` a pool's live objects, and turn their findings into precondition outcomes.
+
+Those rules also check files in git, so they take no Kubernetes objects. They take a `Successor`, a description of the
+machine that the pool would create next, in which each contributing object is a `Part`. A value from a file carries its
+line number, and a value from the cluster has the location NOWHERE.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -31,20 +36,21 @@ _TEMPLATE = ("spec", "template", "spec")
 
 
 def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield what the templates alone show, for a run without talosctl: the errors and warnings of `export`."""
+    """Yield the errors and warnings that a pool's templates show without talosctl. `export` reports the same ones."""
     try:
         successor = successor_of(context, pool, Means(assumes_provider=False, kept=context.kept))
     except (Unauthenticated, WentBack):
         raise
-    except KubeError:  # the probe that asks has read the same objects, and reports this
+    except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
         return
     for outcome in outcomes(pool, successor, OF_THE_CONFIGURATION):
-        # What the other rules leave unchecked only says that talosctl is off.
+        # The remaining outcomes would only tell the user that talosctl is off.
         if outcome.status is Status.FAILED or outcome.is_warning or outcome.rule == "removed-flag":
             yield outcome
 
 
 def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
+    """Apply the rules to the pool's next machine, and return their findings as outcomes, without duplicates."""
     results = []
     for rule, problem in judge(successor, rules):
         message = problem.text if str(problem.of) == pool.reference else f"{problem.of}: {problem.text}"
@@ -118,8 +124,8 @@ def _bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
     if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE:
         config = context.bootstrap_of(pool)
     if kind == "KubeadmConfig" and config is None:
-        with suppress(_Unread):  # under a Talos control plane, a run may not read these templates
-            config = _readable(lambda: context.bootstrap_of(pool))
+        with suppress(_Inaccessible):  # under a Talos control plane, a run may not read these templates
+            config = _try_read(lambda: context.bootstrap_of(pool))
     if config is None:
         return kind, None
     _, spec = config
@@ -128,8 +134,8 @@ def _bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
 
 def _infrastructure(context: Context, reference: Reference) -> Part | None:
     try:
-        template = _readable(lambda: context.template(reference))
-    except _Unread:
+        template = _try_read(lambda: context.template(reference))
+    except _Inaccessible:
         return None
     return _part(reference.kind, reference.name, template, *_TEMPLATE)
 
@@ -137,7 +143,10 @@ def _infrastructure(context: Context, reference: Reference) -> Part | None:
 def _sidero_hosts(
     context: Context, pool: Pool, template: Part | None, *, with_servers: bool, with_class: bool
 ) -> tuple[tuple[Part, ...] | None, Part | None]:
-    """Return the Servers and the ServerClass that an infrastructure template selects. Each is None if not read."""
+    """Return the Servers and the ServerClass that an infrastructure template selects. Each is None if not read.
+
+    `with_servers` and `with_class` say which of the two to read.
+    """
     if template is None:
         return None, None
     class_name = template.spec.text("serverClassRef", "name")
@@ -146,23 +155,24 @@ def _sidero_hosts(
     if with_servers and (class_name or is_pinned):
         servers = talos_inputs.servers(context, pool, template)
     if with_class and class_name and not is_pinned:
-        with suppress(_Unread):
-            classes = _readable(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
+        with suppress(_Inaccessible):
+            classes = _try_read(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
             server_class = _part("ServerClass", class_name, classes.get(class_name), "spec")
     return servers, server_class
 
 
-class _Unread(Exception):
+class _Inaccessible(Exception):
     """The caller may not read an object, or its kind is not installed."""
 
 
-def _readable(read: Callable[[], T]) -> T:
+def _try_read(read: Callable[[], T]) -> T:
+    """Return the result of `read`. Raise _Inaccessible if RBAC forbids the request, or its kind is not installed."""
     try:
         return read()
     except Unauthenticated:
         raise
     except (Forbidden, NotServed) as error:
-        raise _Unread from error
+        raise _Inaccessible from error
 
 
 def _part(kind: str, name: str, item: Object | None, *path: str) -> Part | None:

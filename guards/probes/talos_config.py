@@ -1,4 +1,8 @@
-"""Probe: a pool's Talos configuration passes the rules of `guards.judge`, with talosctl at hand."""
+"""Probe: a pool's Talos configuration passes the rules of `guards.judge`, with talosctl at hand.
+
+Most errors in a Talos patch show only when a new machine starts, after the old one is gone. This probe has talosctl
+generate and validate the configuration beforehand.
+"""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -27,8 +31,8 @@ def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
 
         successor = successor_of(context, pool, Means(talosctl=talosctl, live=True, kept=context.kept))
         if successor.uses_talos and successor.talos is None:
-            named = machine_template(context.object_of(pool)).bootstrap
-            text = f"{named.kind} {named.name}: it does not exist"
-            fix = safe(f"create {named.kind} {named.name}, or correct the reference in git")
-            yield Outcome("talos-config", Status.UNKNOWN, pool.reference, named.name, text, remedies=(fix,))
+            template_ref = machine_template(context.object_of(pool)).bootstrap
+            text = f"{template_ref.kind} {template_ref.name}: it does not exist"
+            fix = safe(f"create {template_ref.kind} {template_ref.name}, or correct the reference in git")
+            yield Outcome("talos-config", Status.UNKNOWN, pool.reference, template_ref.name, text, remedies=(fix,))
         yield from outcomes(pool, successor, OF_THE_CONFIGURATION)

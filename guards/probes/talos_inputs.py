@@ -1,5 +1,7 @@
-"""Read what shapes a Talos configuration from outside the Cluster's namespace: Sidero's Servers and Environments,
-and the bootstrap provider. Each function returns nothing if the caller may not read its objects.
+"""Read the objects outside the Cluster's namespace that affect a new machine's Talos configuration.
+
+A Sidero Server can add patches, an Environment selects the Talos that boots first, and the release of the bootstrap
+provider determines what is generated. If the caller may not read these objects, the result is None or empty.
 """
 
 from collections.abc import Iterator, Mapping
@@ -22,14 +24,14 @@ _LABEL = "cluster.x-k8s.io/provider=bootstrap-talos"
 def servers(context: Context, pool: Pool, template: Part) -> tuple[Part, ...] | None:
     """Return the Servers that the pool's next machine may get: the pool's own first, then the free ones."""
     try:
-        return tuple(_servers(context, pool, template))
+        return tuple(_candidate_servers(context, pool, template))
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return None
 
 
-def _servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
+def _candidate_servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
     def listed(group: str, kind: str) -> Mapping[str, Object]:
         return context.listed(context.cluster.discovered(group, kind), "")
 
@@ -37,11 +39,11 @@ def _servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
     if pinned := template.spec.text("serverRef", "name"):
         names = [pinned]
     else:
-        of_class = listed(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
+        server_class = listed(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
         server_of = context.once(_servers_by_machine)
         used_by_the_pool = {server_of.get(machine.name) for machine in context.snapshot.machines_in(pool)}
-        names = [name for name in texts(of_class, "status", "serversInUse") if name in used_by_the_pool]
-        names += texts(of_class, "status", "serversAvailable")
+        names = [name for name in texts(server_class, "status", "serversInUse") if name in used_by_the_pool]
+        names += texts(server_class, "status", "serversAvailable")
     for name in names:
         if name not in servers:
             continue
@@ -73,7 +75,7 @@ def provider_talos(context: Context) -> Minor | None:
     try:
         try:
             deployments = [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
-        except NotFound:  # `plan` may have the right to look elsewhere
+        except NotFound:  # it is installed elsewhere, and a user of `plan` may be allowed to search all namespaces
             deployments = list(context.cluster.list(TALOS_PROVIDER, "", _LABEL, lambda item: item))
     except Unauthenticated:
         raise

@@ -1,4 +1,11 @@
-"""Probes: every bound volume is accounted for, and no machine has the last copy of some data."""
+"""The two probes that keep a rollout from wiping data. Both read the workload cluster.
+
+- `last_copies` asks each system under `storage` in rollout.yaml which Nodes have the last copy of some data.
+- `local_volumes` finds the volumes that rollout.yaml says nothing about. They are grouped into *questions*, each of
+  which the user can answer with one line of that file (see `guards.storage.unguarded`).
+
+A failed read of the workload cluster is returned as a string with the cause, and becomes an UNKNOWN outcome.
+"""
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -48,15 +55,16 @@ class TimedOut(str):
 def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
     """Yield an outcome for each question about the cluster's volumes, and each node-local volume left in the pool."""
     policy = Policy.of(context.parameters)
-    result = context.once(_unguarded)
+    result = context.once(_read_unguarded)
     if isinstance(result, str):
-        # Giving up the node-local volumes does not give up the others.
+        # A waiver of `local-volume` would hide the failed read. If other volumes must be checked too, report the
+        # failure under their rule instead.
         needs_a_read = policy.all_volumes or context.kept.get((RULE, pool.uid))
         only_others = needs_a_read and is_waived(policy.waivers, "local-volume", pool.name)
         yield from _outcomes(context, pool, RULE if only_others else "local-volume", result)
         return
     # What would hold a later pool holds this one too, so that the run waits before its first machine.
-    pools = [key_of(other) for other in (pool, *context.once(_rolling))]
+    pools = [key_of(other) for other in (pool, *context.once(_rolling_pools))]
     context.kept[RULE, pool.uid] = False
     for question in context.once(_questions):
         is_held = holds(question, policy, pools)
@@ -77,7 +85,10 @@ def local_volumes(context: Context, pool: Pool) -> Iterator[Outcome]:
 
 
 def _claims_to_be_stranded(context: Context, pool: Pool, volumes: Unguarded) -> Iterator[Outcome]:
-    """Warn of each disposable claim. A comparison of workloads notices only those that a pod uses at that time."""
+    """Warn of each disposable claim that will stay bound to a volume on a replaced machine.
+
+    `preconditions.workloads` would notice such a claim only if a pod uses it during the rollout.
+    """
     machine_of = {machine.node: machine.name for machine in living(context.snapshot.machines_in(pool))}
     for bound in volumes.disposable:
         claim = bound.volume.claim
@@ -97,7 +108,7 @@ def last_copies(context: Context, pool: Pool) -> Iterator[Outcome]:
     yield from _outcomes(context, pool, "last-copy", context.once(_last_copies_by_node))
     for system in copies:
         for name, text in system.unchecked:
-            fix = safe("to have it checked, connect the cluster again", _connect(context))
+            fix = safe("to have it checked, connect the cluster again", _connect_command(context))
             yield Outcome("storage-setup", Status.SKIPPED, pool.reference, name, text, remedies=(fix,))
     if _reports_for_the_cluster(context, pool):
         yield from _warnings(context, pool, copies)
@@ -123,8 +134,8 @@ def _contradictions(context: Context) -> Mapping[Contradiction, set[str]]:
             for machine in living(context.snapshot.machines_in(pool)):
                 if machine.node not in system.data_nodes:
                     continue
-                of_machine = circumstances(context, pool, machine, _object_of(context, machine) or {})
-                for contradiction in contradictions(entry, of_machine):
+                removal = circumstances(context, pool, machine, _object_of(context, machine) or {})
+                for contradiction in contradictions(entry, removal):
                     nodes_of.setdefault(contradiction, set()).add(machine.node)
     return nodes_of
 
@@ -152,7 +163,7 @@ def from_workload(context: Context, secret: str, read: Callable[[Client], T]) ->
         return str(error)
 
 
-def for_a_timeout(cause: str) -> tuple[Remedy, ...]:
+def timeout_remedies(cause: str) -> tuple[Remedy, ...]:
     """Return the remedy if this cause from `from_workload` is a timeout."""
     if not isinstance(cause, TimedOut):
         return ()
@@ -160,11 +171,12 @@ def for_a_timeout(cause: str) -> tuple[Remedy, ...]:
     return (safe(f"check {suspects}; a run repeats the read by itself"),)
 
 
-def for_a_failed_read(context: Context, cause: str) -> tuple[Remedy, ...]:
-    return for_a_timeout(cause) or (safe("if access is missing, connect the cluster", _connect(context)),)
+def failed_read_remedies(context: Context, cause: str) -> tuple[Remedy, ...]:
+    return timeout_remedies(cause) or (safe("if access is missing, connect the cluster", _connect_command(context)),)
 
 
 def drains_without_limit(context: Context, machine: Machine) -> bool:
+    """Return whether Cluster API drains this machine with no timeout, so that a blocked drain would never end."""
     if (item := _object_of(context, machine)) is None:
         return False
     version = context.cluster.served_version(MACHINE)
@@ -188,16 +200,16 @@ def _applies(context: Context, pool: Pool, machine: Machine, hold: LastCopy) -> 
 
 def _reports_for_the_cluster(context: Context, pool: Pool) -> bool:
     """Return whether this is the first pool to be replaced, so that a warning about the cluster appears only once."""
-    rolling = context.once(_rolling)
+    rolling = context.once(_rolling_pools)
     return not rolling or rolling[0] == pool
 
 
-def _rolling(context: Context) -> list[Pool]:
+def _rolling_pools(context: Context) -> list[Pool]:
     pools = pools_to_replace(context.snapshot)
     return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]
 
 
-def _unguarded(context: Context) -> Unguarded | str:
+def _read_unguarded(context: Context) -> Unguarded | str:
     """Return the volumes that nothing accounts for, or why they cannot be read."""
     if isinstance(copies := context.once(systems), str):
         return copies
@@ -207,13 +219,16 @@ def _unguarded(context: Context) -> Unguarded | str:
 
 
 def _questions(context: Context) -> list[Question]:
-    """Leave out node-local volumes that the rollout does not reach, or a user would have to give them up to go on."""
-    result = context.once(_unguarded)
+    """Return the questions about volumes that concern this rollout.
+
+    Node-local volumes on machines that stay are left out, or the user would have to give them up to continue.
+    """
+    result = context.once(_read_unguarded)
     assert not isinstance(result, str)
     if context.every_pool:
         return list(result.questions)
     reached: set[str | None] = set()
-    for pool in context.once(_rolling):
+    for pool in context.once(_rolling_pools):
         reached.update(machine.node for machine in living(context.snapshot.machines_in(pool)) if machine.outdated)
     questions = []
     for question in result.questions:
@@ -225,7 +240,7 @@ def _questions(context: Context) -> list[Question]:
 def _single_claims(context: Context) -> Mapping[str | None, list[LastCopy]]:
     """Return the node-local volumes for which no question holds the run. For all that is known, each is a last copy."""
     policy = Policy.of(context.parameters)
-    result = context.once(_unguarded)
+    result = context.once(_read_unguarded)
     assert not isinstance(result, str)
     last = []
     for bound in result.local_outside(context.once(_questions), policy):
@@ -264,7 +279,7 @@ def _outcomes(
 ) -> Iterator[Outcome]:
     if isinstance(by_node, str):
         text = f"the volumes cannot be read: {printable(by_node, 400)}"
-        fixes = for_a_failed_read(context, by_node)
+        fixes = failed_read_remedies(context, by_node)
         yield Outcome(rule, Status.UNKNOWN, pool.reference, pool.name, text, remedies=fixes)
         return
     for machine in living(context.snapshot.machines_in(pool)):
@@ -277,5 +292,5 @@ def _outcomes(
             )
 
 
-def _connect(context: Context) -> str:
+def _connect_command(context: Context) -> str:
     return cli_hint("connect", context.snapshot.cluster.name, context.namespace)

@@ -1,4 +1,9 @@
-"""Compare what a component is given with the table. Messages quote only names that Kubernetes reserves."""
+"""Find the flags, feature gates, admission plugins and Node labels that keep a Kubernetes component from starting.
+
+A setting that works today can be removed in the next version, and a feature gate can become *locked* to one value.
+`components` finds a new machine's settings, and `table` says from which version each is refused. Values can be secret,
+so messages quote only names that Kubernetes itself defines or reserves.
+"""
 
 import re
 from collections.abc import Iterator
@@ -24,7 +29,7 @@ Fault = tuple[Setting, str]
 
 
 def removed_flag(successor: Successor) -> Iterator[Finding]:
-    """Each component starts with its flags and feature gates."""
+    """Report each setting with which a component of the new machine would not start."""
     configured = components(successor)
     for component in configured:
         for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):

@@ -1,4 +1,9 @@
-"""The checks of a rendered configuration that need no talosctl. Some are for faults that talosctl does not see."""
+"""The checks of a rendered configuration that need no talosctl. Some are for faults that talosctl does not see.
+
+A Talos configuration has a *main document*, with the sections `machine` and `cluster`. Newer versions move settings
+from there into further YAML documents, each with a `kind`. The docstring of each check states what must be true, and
+the check yields a finding for each violation.
+"""
 
 import posixpath
 import re
@@ -17,7 +22,7 @@ from guards.judge.talos.rendering import (
     declared,
     is_generated,
 )
-from guards.judge.talos.reporting import about, in_patch, on_metal, report
+from guards.judge.talos.reporting import patch_finding, report, soften_unless_metal, value_finding
 from guards.shared.located import Node
 from guards.talos.versions import minor
 
@@ -76,10 +81,10 @@ def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Find
         if patch.name == DATA and patch.of.placeholder.match(patch.text):
             continue
         if patch.unreadable:
-            yield in_patch(patch, Node(None, patch.unreadable.place), f"the patch {patch.unreadable}; {_FIX}")
+            yield patch_finding(patch, Node(None, patch.unreadable.place), f"the patch {patch.unreadable}; {_FIX}")
         for document in patch.documents:
             for node, text in faults(document, version):
-                yield in_patch(patch, node, f"{text}; {_FIX}")
+                yield patch_finding(patch, node, f"{text}; {_FIX}")
 
 
 def json6902_on_several_documents(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -98,7 +103,7 @@ def json6902_on_several_documents(successor: Successor, rendering: Rendering) ->
             )
         else:
             text = f"the patch is empty, which Talos refuses beside {other}; remove it"
-        yield in_patch(patch, patch.documents[0] if patch.documents else patch.at, text)
+        yield patch_finding(patch, patch.documents[0] if patch.documents else patch.at, text)
 
 
 def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -114,7 +119,7 @@ def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterato
             yield from _conflict(successor, rendering, field, node, kind)
         elif kind == "KubeletConfig" and (rendering.contract or TESTED) > TESTED:
             text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field}"
-            yield about(successor, rendering, node, f"{text}; then move the setting into it", Level.WARNING)
+            yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", Level.WARNING)
 
 
 def _conflict(successor: Successor, rendering: Rendering, field: str, node: Node, kind: str) -> Iterator[Finding]:
@@ -124,7 +129,7 @@ def _conflict(successor: Successor, rendering: Rendering, field: str, node: Node
     if patch is None:
         if rendering.contract and kind == "HostnameConfig":
             text = f"a {kind} conflicts with the generated {field}; set that to false, or raise talosVersion to v1.12"
-            yield about(successor, rendering, document, text)
+            yield value_finding(successor, rendering, document, text)
         return
 
     other = _describe_document(successor, rendering, kind, document)
@@ -133,14 +138,14 @@ def _conflict(successor: Successor, rendering: Rendering, field: str, node: Node
             f"unless talosVersion is v1.12 or newer, the bootstrap provider sets {field}, which conflicts with "
             f"{other}; set talosVersion in git"
         )
-        yield in_patch(patch, patch.at, text)
+        yield patch_finding(patch, patch.at, text)
     else:
         addition = ' with `auto: "off"`' if field.endswith(".hostname") else ""
         text = (
             f"{field} conflicts with {other}; move the setting into that document{addition}, "
             f"or remove the {kind} with `$patch: delete`"
         )
-        yield in_patch(patch, node, text)
+        yield patch_finding(patch, node, text)
 
 
 def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -154,7 +159,7 @@ def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator
             "HostnameConfig cannot have both a hostname and `auto: stable`, which is generated; "
             'add `auto: "off"` to that document'
         )
-        yield about(successor, rendering, node, text)
+        yield value_finding(successor, rendering, node, text)
 
 
 def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -167,7 +172,7 @@ def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Fin
             "Talos refuses machine.install.extraKernelArgs beside grubUseUKICmdline: true, which talosVersion v1.12 "
             "generates; build the arguments into the image, or set machine.install.grubUseUKICmdline: false"
         )
-        yield on_metal(successor, about(successor, rendering, node, text))
+        yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
 def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -185,13 +190,15 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Find
         is_in_var = path.lstrip("/").partition("/")[0] == "var"
         if verb not in ("create", "append", "overwrite"):
             text = f"an op in machine.files is not create, append or overwrite, so Talos fails at boot; {_FIX}"
-            yield about(successor, rendering, file, text)
+            yield value_finding(successor, rendering, file, text)
         elif verb == "create" and not (is_in_var or _is_creatable_in_etc(path)):
             text = "machine.files creates a file outside /var, so Talos fails at boot; move it under /var"
-            yield about(successor, rendering, file, f"{text}, or use `op: overwrite` for a file that Talos ships")
+            yield value_finding(
+                successor, rendering, file, f"{text}, or use `op: overwrite` for a file that Talos ships"
+            )
         elif verb != "create" and is_in_var and path not in created:
             text = f"machine.files has `op: {verb}` under /var, where a new machine may lack the file; use `op: create`"
-            yield about(successor, rendering, file, text, Level.WARNING)
+            yield value_finding(successor, rendering, file, text, Level.WARNING)
         created.add(path)
 
 
@@ -209,10 +216,11 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Fi
     version = minor(match[1]) if match else None
     if version and version >= (1, 14):
         text = "ghcr.io/siderolabs/installer is not published from v1.14 on; use an installer of the Image Factory"
-        yield on_metal(successor, about(successor, rendering, node, text))
+        yield soften_unless_metal(successor, value_finding(successor, rendering, node, text))
 
 
 def installer(rendering: Rendering) -> Node | None:
+    """Return the configuration's installer image, or None if no patch sets one."""
     unattended = rendering.documents.get(("UnattendedInstallConfig", ""))
     return (unattended and unattended.at("installer", "image")) or rendering.main.at("machine", "install", "image")
 

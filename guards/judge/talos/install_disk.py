@@ -1,4 +1,8 @@
-"""The rule that a server which boots from the network has a disk to install Talos on."""
+"""The rule that a server which boots from the network has a disk to install Talos on.
+
+The bootstrap provider generates no install disk, so a patch must set one. Under Sidero Metal, that patch can belong to
+the pool, the ServerClass or each Server. A missing disk is therefore an error only if all of them could be read.
+"""
 
 from collections.abc import Iterator
 
@@ -17,7 +21,7 @@ _NO_DISK = "no patch sets machine.install.disk or diskSelector"
 
 
 def no_install_disk(successor: Successor) -> Iterator[Finding]:
-    """A server that boots from the network is told where to install Talos. The provider generates no disk."""
+    """Report a pool, or single Servers of it, for which no patch sets an install disk."""
     config = successor.talos
     template = successor.infrastructure
     base = rendered(successor)
@@ -36,7 +40,10 @@ def no_install_disk(successor: Successor) -> Iterator[Finding]:
 
 
 def _no_disk_on_servers(successor: Successor, config: Part, base: Rendering, *, is_pinned: bool) -> Iterator[Finding]:
-    """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too."""
+    """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too.
+
+    `is_pinned` says that the machine template names one Server in `serverRef`, so that no ServerClass is needed.
+    """
     known_servers = 0
     without_disk = []
     for rendering in on_servers(successor):

@@ -1,5 +1,8 @@
 """The check that a machine's Talos type fits its pool. Neither provider compares them, and talosctl knows no pool.
 
+The type is set by `generateType` in the TalosConfig, or by `machine.type` in a patch. With the wrong type, a rollout
+could replace an etcd member with a worker.
+
 `controlPlaneConfig.init` is not judged: the control-plane provider uses it only while the cluster has no machine.
 Sources: bootControlPlane of that provider, genConfigs of the bootstrap provider, and argsForInit of Talos' etcd.
 """
@@ -11,7 +14,7 @@ from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.rendering import Rendering, is_generated
-from guards.judge.talos.reporting import about, report
+from guards.judge.talos.reporting import report, value_finding
 
 
 def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
@@ -39,7 +42,7 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Part) 
     node = rendering.main.at("machine", "type")
     if node and node.text():
         if fault := _fault(successor, node.text()):
-            yield about(successor, rendering, node, f"machine.type {fault}")
+            yield value_finding(successor, rendering, node, f"machine.type {fault}")
         return
 
     # The field can be missing only from a configuration that is given in `data`. Talos then starts a worker.

@@ -17,6 +17,7 @@ _EMPTIED = "removes the generated configuration, so no machine could boot"
 _KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 
 Fault = tuple[Node, str]
+"""A faulty value, and the description of what is wrong with it."""
 
 
 def faults(document: Node, talos_version: str) -> Iterator[Fault]:
@@ -26,9 +27,8 @@ def faults(document: Node, talos_version: str) -> Iterator[Fault]:
             yield from _operation_faults(operation)
     else:
         version = minor(talos_version) or TESTED
-        yield from _strategic_faults(
-            document, check_keys=version <= TESTED
-        )  # a newer Talos can have keys that FIELDS lacks
+        # A newer Talos can have keys that FIELDS lacks.
+        yield from _strategic_faults(document, check_keys=version <= TESTED)
 
 
 def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:

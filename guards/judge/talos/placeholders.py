@@ -1,4 +1,9 @@
-"""Ask talosctl about patches of which some values are not known yet, and keep the errors that are not due to them."""
+"""Ask talosctl about patches of which some values are not known yet, and keep the errors that are not due to them.
+
+A patch in git can contain *placeholders*, such as `${VIP}` or a value that SOPS has encrypted, which are replaced
+before it is applied. talosctl may reject a placeholder as an invalid value. If it rejects the patches *as written*,
+they are therefore validated again *blanked*, with null in place of each such value, and the errors are compared.
+"""
 
 import re
 from collections.abc import Sequence

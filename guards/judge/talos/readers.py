@@ -1,4 +1,8 @@
-"""The checks that the programs which parse a patch are new enough for it: the bootstrap provider, and Talos itself."""
+"""The checks that the programs which parse a patch are new enough for it: the bootstrap provider, and Talos itself.
+
+Both reject a document kind or a key that they do not know. The provider parses with the Talos library that it was
+compiled with, which is the version that it is *built on*. That version can be older than the Talos on the machines.
+"""
 
 import re
 from collections.abc import Iterator
@@ -9,7 +13,7 @@ from guards.judge.successor import Successor
 from guards.judge.talos.checks import installer
 from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, label
 from guards.judge.talos.rendering import Patch, Rendering, is_generated
-from guards.judge.talos.reporting import about, in_patch, on_metal
+from guards.judge.talos.reporting import patch_finding, soften_unless_metal, value_finding
 from guards.shared.located import Node
 from guards.talos.versions import Minor, minor
 
@@ -27,7 +31,10 @@ class Feature(NamedTuple):
 
 
 def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """The provider parses a pool's patches with the Talos that it is built on, and only for a new Machine."""
+    """Report each kind or key in the pool's patches that the bootstrap provider does not know yet.
+
+    The provider parses a pool's patches with the Talos that it is built on, and only for a new Machine.
+    """
     config = successor.talos
     if config is None:
         return
@@ -55,11 +62,11 @@ def _unknown_to_the_provider(features: list[Feature], provider: Minor) -> Iterat
                 f"{feature.name} needs Talos {label(feature.since)}, but the bootstrap provider is built on "
                 f"{label(provider)}, so a new machine gets no configuration; upgrade the provider first, or remove it"
             )
-            yield in_patch(feature.patch, feature.at, text)
+            yield patch_finding(feature.patch, feature.at, text)
 
 
 def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """The Talos that is installed knows every document that the patches add."""
+    """Report each document that a patch adds, and that the Talos version of the installer does not know yet."""
     tag = _official_installer_tag(rendering)
     version = minor(tag)
     if version is None or not rendering.exact:
@@ -69,7 +76,7 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
         since = NEW_KINDS.get(kind)
         if since and since > version and (kind, name) not in generated:
             text = f"{kind} needs Talos {label(since)}, but the installer is of {tag}; upgrade it, or remove that"
-            yield on_metal(successor, about(successor, rendering, document, text))
+            yield soften_unless_metal(successor, value_finding(successor, rendering, document, text))
 
 
 def _official_installer_tag(rendering: Rendering) -> str:
@@ -80,6 +87,7 @@ def _official_installer_tag(rendering: Rendering) -> str:
 
 
 def new_features(patch: Patch) -> Iterator[Feature]:
+    """Yield the document kinds and keys in a patch that older versions of Talos do not know."""
     for document in patch.documents:
         kind = document.text("kind")
         if kind in NEW_KINDS:

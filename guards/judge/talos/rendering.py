@@ -3,6 +3,10 @@
 The bootstrap provider generates it and applies the pool's patches. Sidero adds those of the ServerClass and the Server.
 
 Sources: reconcileGenerate and genConfigs of the bootstrap provider, and the metadata server of Sidero Metal.
+
+A `Rendering` imitates this without talosctl. It starts from the few generated values that the rules need, and keeps the
+documents before and after each patch, so that a faulty value can be traced to the patch that set it. *Contract* is
+Talos' term for the version that a configuration is generated for.
 """
 
 import json
@@ -26,6 +30,8 @@ PATCH_LISTS = ("configPatches", "strategicPatches")
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Patch:
+    """One patch of a configuration. `of` is the object that contains it, and `at` is its place in that object."""
+
     of: Part
     name: str
     """Such as `strategicPatches[1]`."""
@@ -49,6 +55,8 @@ class Patch:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Step:
+    """The documents of a configuration before and after one patch."""
+
     patch: Patch
     before: Documents
     after: Documents
@@ -136,13 +144,15 @@ def is_generated(config: Part) -> bool:
 
 
 def declared(successor: Successor) -> Minor | None:
+    """Return the version in the pool's `talosVersion`, or None if it is unset or malformed."""
     return minor(successor.talos.spec.text("talosVersion")) if successor.talos else None
 
 
 def _contract(successor: Successor, config: Part) -> Minor | None:
-    """The provider generates for talosVersion, but at most and by default for the Talos that it is built on.
+    """Return the Talos version that the provider generates the configuration for, or None if it is unknown.
 
-    If the provider is not at hand, talosctl stands in for it, and then the tested provider.
+    This is `talosVersion`, limited to the Talos that the provider is built on, which is also the default. If the
+    provider's version is unknown, the default is talosctl's version, or without talosctl that of the tested provider.
     """
     wanted = declared(successor)
     provider = successor.provider_talos

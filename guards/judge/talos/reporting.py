@@ -1,4 +1,9 @@
-"""Turn a check of one rendering into a rule over all the configurations that a pool's next machine may get."""
+"""Build the findings of the Talos checks, and attribute each to the object that the user must correct.
+
+A machine's Talos configuration is patched by its pool, and under Sidero Metal also by the ServerClass and the Server.
+The result is a `Rendering`. Nobody knows in advance which Server the next machine will get, so one pool can have
+several renderings. A `Check` examines a single one, and `for_each_server` applies it to all of them.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -12,61 +17,74 @@ from guards.shared.located import Node
 Check = Callable[[Successor, Rendering], Iterable[Finding]]
 
 SIDERO_TEMPLATE = "MetalMachineTemplate"
-_METAL = (SIDERO_TEMPLATE, "DevMachineTemplate")
-"""Sidero boots Talos in metal mode, and Cluster API's test machines stand in for such servers.
+_METAL_TEMPLATES = (SIDERO_TEMPLATE, "DevMachineTemplate")
+"""The kinds of machine template whose machines are known to run Talos in metal mode, in which it installs itself.
 
-Elsewhere the OS image decides, and it is usually one for a cloud platform, also with Metal3.
+Sidero boots Talos in that mode, and Cluster API's test machines stand in for Sidero's servers. With other providers,
+including Metal3, the mode depends on the OS image, which is usually built for a cloud platform.
 """
 
 
 def is_metal(successor: Successor) -> bool:
-    return successor.infrastructure_kind in _METAL
+    """Return whether the pool's machines are known to run Talos in metal mode."""
+    return successor.infrastructure_kind in _METAL_TEMPLATES
 
 
 def report(level: Level, of: Part, at: Node, text: str) -> Finding:
-    if level is Level.ERROR and of.kind in ("ServerClass", "Server"):  # a change to these starts no run
+    """Return a finding about the value `at` in the object `of`.
+
+    Correcting a ServerClass or a Server triggers no run, so an error in either also says how to start one.
+    """
+    if level is Level.ERROR and of.kind in ("ServerClass", "Server"):
         text += ", and if a run has failed, start another with `capi-rollout submit`"
     return Finding(level, of, at, text)
 
 
-def in_patch(patch: Patch, at: Node, text: str, level: Level = Level.ERROR) -> Finding:
+def patch_finding(patch: Patch, at: Node, text: str, level: Level = Level.ERROR) -> Finding:
+    """Return a finding about the value `at` in a patch. Its text begins with the patch's name."""
     return report(level, patch.of, at, f"{patch.name}: {text}")
 
 
-def about(successor: Successor, rendering: Rendering, at: Node, text: str, level: Level = Level.ERROR) -> Finding:
-    """Return a finding about a value of the rendering, for the object whose patch set it."""
+def value_finding(
+    successor: Successor, rendering: Rendering, at: Node, text: str, level: Level = Level.ERROR
+) -> Finding:
+    """Return a finding about the value `at` of the rendering, attributed to the patch that set it.
+
+    A value that no patch has set is attributed to the pool's bootstrap configuration.
+    """
     if patch := rendering.author(at):
-        return in_patch(patch, at, text, level)
+        return patch_finding(patch, at, text, level)
     config = successor.talos or successor.pool
     return report(level, config, config.spec, text)
 
 
-def on_metal(successor: Successor, finding: Finding) -> Finding:
-    """Return a finding that holds only in Talos' metal mode: a warning, unless the pool is known to use it."""
+def soften_unless_metal(successor: Successor, finding: Finding) -> Finding:
+    """Turn an error that occurs only in metal mode into a warning, unless the pool is known to use that mode."""
     if is_metal(successor) or finding.level is not Level.ERROR:
         return finding
     return replace(finding, level=Level.WARNING, text=f"if the machines run Talos for bare metal, {finding.text}")
 
 
 def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
-    """Apply the check with the patches of each Server, and without any unless a Server is certain to be the pool's.
+    """Return a rule that applies the check to the configuration on each Server that the pool may get.
 
-    What only a Server's patches bring about is reported for that Server.
+    A fault that appears only with a Server's patches is reported for that Server. A Server's patches can also repair a
+    fault of the pool. So if the pool's Servers are known, a fault is reported only if it remains on one of them.
     """
 
     @wraps(check)
     def rule(successor: Successor) -> Iterator[Finding]:
         base = rendered(successor)
-        common = {finding.identity: finding for finding in check(successor, base)}
+        pool_findings = {finding.identity: finding for finding in check(successor, base)}
         has_known_server = any(server.certain for server in successor.servers or ())
-        findings = {} if has_known_server else dict(common)
+        findings = {} if has_known_server else dict(pool_findings)
         for rendering in on_servers(successor):
             server = rendering.server
             assert server
             has_patches = len(rendering.steps) > len(base.steps)
-            of_server = check(successor, rendering) if has_patches else common.values()
-            for finding in of_server:
-                if finding.of is not server and finding.identity not in common:  # the Server's patches cause it
+            server_findings = check(successor, rendering) if has_patches else pool_findings.values()
+            for finding in server_findings:
+                if finding.of is not server and finding.identity not in pool_findings:  # the Server's patches cause it
                     text = f"with its patches, {finding.of}: {finding.text}"
                     finding = report(finding.level, server, server.spec, text)
                 findings.setdefault(finding.identity, finding)

@@ -1,4 +1,8 @@
-"""The rules for the Talos configuration."""
+"""The rules for the Talos configuration.
+
+The built-in checks need no other program, and name the faulty value. talosctl knows every key, so it is asked about the
+patches in which those checks find no error.
+"""
 
 from collections.abc import Iterator
 
@@ -27,7 +31,7 @@ _BUILT_IN: tuple[Check, ...] = (
 
 
 def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """talosctl accepts the configuration. It is not asked about the patches of an object that another rule refuses."""
+    """Report what talosctl rejects, except in the patches of an object in which a built-in check finds an error."""
     findings = list(_built_in_errors(successor, rendering))
     if not findings:
         findings = list(validated(successor, rendering))
@@ -35,7 +39,8 @@ def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator
     if any(finding.of is successor.talos for finding in findings):
         return  # no patch precedes those of the pool
 
-    # An object's fault may be waived, so it must not hide one in the patches that are applied before its own.
+    # The user may have waived the fault of a Server or ServerClass. Validate the patches that precede that object's
+    # separately, so that the waived fault does not hide another one in them.
     for index, patch in enumerate(rendering.patches):
         if any(finding.of is patch.of for finding in findings):
             yield from rejected_by_talosctl(successor, rendering.up_to(index))

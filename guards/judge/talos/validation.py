@@ -1,4 +1,9 @@
-"""The check of a rendered configuration by talosctl, which knows every key and value."""
+"""The check of a rendered configuration by talosctl, which knows every key and value.
+
+talosctl starts from a *base*, which it generates or takes from the TalosConfig's `data`, applies the patches and
+validates the result. A rejection is an error, unless it may be due to an outdated talosctl, or to values that only the
+real provider generates. `placeholders` explains the `written` and `blank` forms of a patch.
+"""
 
 import json
 import re
@@ -31,10 +36,13 @@ class _Verdict:
     """What talosctl says, without secrets and independent of the objects, so that it can be cached."""
 
     program: str
+    """The version of talosctl."""
     patch: int = -1
+    """The index of the rejected patch, or -1 for the base."""
     cause: str = ""
     """Empty if the configuration is valid."""
     may_be_newer: bool = False
+    """Whether a newer talosctl might accept what this one has rejected."""
 
 
 def validated(successor: Successor, rendering: Rendering) -> Iterator[Finding]:

@@ -105,7 +105,7 @@ def test_a_default_registry_that_hangs_leaves_the_named_images_their_time(
     monkeypatch.setattr(probe, "SECONDS", 2.0)
     server.script = [server.hold, reply(404)]
     lookups = probe._Lookups(live.Context(live.Stored([]), live.parameters(), live.snapshot()))
-    problems = [lookups.of(Image("a", (server.url,), implied=implied)) for implied in (True, False)]
+    problems = [lookups.find_problem(Image("a", (server.url,), implied=implied)) for implied in (True, False)]
     assert [each and each.status for each in problems] == [Status.SKIPPED, Status.FAILED]
 
 
