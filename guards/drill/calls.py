@@ -1,4 +1,9 @@
-"""The values with which hooks are tried: those of a real machine, which is also its own successor."""
+"""Build the arguments for the trials of the hooks.
+
+A *trial* starts a hook's pod before any machine is removed, to find faults such as a missing image or Secret. A *call*
+is the output parameter that tells Argo which hooks to start, and with which values. No replacement exists yet, so a
+trial gets the values of an existing machine, which also stands in for the successor.
+"""
 
 from itertools import product
 
@@ -11,7 +16,10 @@ from guards.shared.trials import NODES, PREPARED_BY, trial_name
 
 
 def trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool) -> str:
-    """Return the call of the trials of all hooks in the run's scope. Each gets a machine of its first pool."""
+    """Return the call of the trials of all hooks in the run's scope. Each gets a machine of its first pool.
+
+    With `drill`, the storage steps also get the names of the Nodes, and report what they would destroy on each.
+    """
     pools = _pools_to_try(snapshot, parameters)
     storage_steps = step_values(parameters.storage, {NODES: _node_names(snapshot, pools)} if drill else {})
     calls: dict[str, dict[str, str]] = {}
@@ -26,7 +34,7 @@ def trial_call(snapshot: Snapshot, parameters: Parameters, *, drill: bool) -> st
             # A hook gets the result of the pool's only beforeMachine hook, or else of the one with its own name.
             preparer = preparers[0] if len(preparers) == 1 else hook
             dry_run = {DRY_RUN: "true", PREPARED_BY: trial_name(Phase.BEFORE_MACHINE, preparer)}
-            calls[trial] = _values(snapshot, parameters, pool, phase)
+            calls[trial] = _hook_values(snapshot, parameters, pool, phase)
             extra_values[trial] = storage_steps.get(hook, dry_run)
     return encode_call(calls, extra_values)
 
@@ -46,7 +54,7 @@ def _node_names(snapshot: Snapshot, pools: list[Pool]) -> str:
     return ",".join(sorted(names))
 
 
-def _values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: Phase) -> dict[str, str]:
+def _hook_values(snapshot: Snapshot, parameters: Parameters, pool: Pool, phase: Phase) -> dict[str, str]:
     values = {
         "cluster": snapshot.cluster.name,
         "namespace": snapshot.cluster.namespace,

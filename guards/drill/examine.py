@@ -1,4 +1,8 @@
-"""The subcommand `drill`: evaluate once, from a pod, what a run would, and send a test notification. It only reads."""
+"""The subcommand `drill`: evaluate once, from a pod, what a run would, and send a test notification. It only reads.
+
+A drill is a Workflow that shows whether a run could work, without removing a machine. It runs in a pod so that it has a
+run's network, Secrets and permissions. Each thing that it tries becomes one row of a table (`rows`).
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -61,7 +65,7 @@ class Drill:
         try:
             observer = Observer(self.cluster, self.clock, self.parameters, dict)
             snapshot = observer.poll(observer.kinds)
-            rows = [self._cluster(snapshot), *self._preconditions(snapshot)]
+            rows = [self._cluster_row(snapshot), *self._precondition_rows(snapshot)]
             journal.outputs({CALL: trial_call(snapshot, self.parameters, drill=True)})
         except KubeError as error:
             command = "capi-rollout doctor"
@@ -69,13 +73,13 @@ class Drill:
                 command = "kubectl apply -k overlay/management/capi-rollout"
             rows = [DrillRow("cluster", "bad", f"{error}; so no precondition or hook was tried", command)]
         with ThreadPoolExecutor(PARALLEL_CHECKS) as threads:
-            rows += threads.map(self._check, self.checks)
-        rows.append(self._notification())
+            rows += threads.map(self._check_row, self.checks)
+        rows.append(self._send_test_notification())
         journal.outputs({ROWS: encode_rows(rows)})
         journal.table(line for line, _ in lines(rows))
         return journal.end(self.clock.now(), Result(Exit.DONE, tally(rows)))
 
-    def _cluster(self, snapshot: Snapshot) -> DrillRow:
+    def _cluster_row(self, snapshot: Snapshot) -> DrillRow:
         mode = "enforce mode" if self.parameters.enforce else "watch mode, which has no preconditions, checks or hooks"
         name = f"{snapshot.cluster.namespace}/{snapshot.cluster.name}"
         refusal = next(provider_fits(self._first_poll(snapshot)), None)
@@ -86,7 +90,7 @@ class Drill:
     def _first_poll(self, snapshot: Snapshot) -> Poll:
         return Poll(snapshot, RunState(started_at=snapshot.taken_at), self.parameters)
 
-    def _preconditions(self, snapshot: Snapshot) -> Iterator[DrillRow]:
+    def _precondition_rows(self, snapshot: Snapshot) -> Iterator[DrillRow]:
         """Yield a row for each enabled probe, as if every pool were to be replaced, and for each other unmet rule."""
         if not self.parameters.enforce:
             return
@@ -94,13 +98,13 @@ class Drill:
         prober = Prober(self.cluster, self.parameters, probes, self.tools, every_pool=True)
         snapshot = prober.with_results(snapshot)
         for probe, outcomes in snapshot.probed.outcomes.items():
-            yield self._probe(probe, outcomes)
+            yield self._probe_row(probe, outcomes)
         for outcome in unmet(self._first_poll(snapshot)):
             has_probe = any(outcome.rule in rules for rules in RULES_OF.values())
             if not has_probe:
                 yield DrillRow(f"precondition {outcome.rule}", "bad", finding(outcome).text, self._next_command("plan"))
 
-    def _probe(self, probe: Probe, outcomes: Sequence[Unmet]) -> DrillRow:
+    def _probe_row(self, probe: Probe, outcomes: Sequence[Unmet]) -> DrillRow:
         failures = []
         skipped = []
         warnings = []
@@ -126,14 +130,14 @@ class Drill:
             return DrillRow(item, "good", f"met for every pool; {len(outcomes)} waived")
         return DrillRow(item, "good", "met for every pool")
 
-    def _check(self, item: str) -> DrillRow:
+    def _check_row(self, item: str) -> DrillRow:
         outcome = self.checks[item]()
         if outcome.state is State.PASSING:
             return DrillRow(item, "good", outcome.seen or "passes")
         seen = outcome.seen if outcome.state is State.FAILING else f"cannot be evaluated from a pod: {outcome.seen}"
         return DrillRow(item, "bad", seen, self._next_command("doctor", seen))
 
-    def _notification(self) -> DrillRow:
+    def _send_test_notification(self) -> DrillRow:
         if self.receiver is None:
             seen = "none is configured, so a held or failed rollout notifies nobody; set `notify` (docs/alerts.md)"
             return DrillRow("notification", "unknown", seen, "capi-rollout export")

@@ -1,4 +1,12 @@
-"""The rows of a drill, and their table."""
+"""The rows of a drill, and their table.
+
+A drill tries a run's preconditions, checks and hooks without removing a machine. Its steps pass their results on as
+rows in JSON, which are printed like this:
+
+    ✔ precondition images  met for every pool
+    ✖ notification         ntfy answered 403
+                           next: kubectl -n argo describe secret ntfy
+"""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator

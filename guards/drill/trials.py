@@ -1,4 +1,8 @@
-"""Judge the trials by the Workflow's nodes. No I/O."""
+"""Derive the result of each hook's trial from the nodes in the Workflow's status. No I/O.
+
+A *trial* starts a hook's pod before any machine is removed. Its `Method` says how far it can safely go: a hook that
+supports `dry_run` is called, while for others the pod only starts. `parameters.call` lists the trials to expect.
+"""
 
 import re
 from datetime import datetime, timedelta
@@ -30,15 +34,18 @@ _NOT_TRIED = {
     Method.REFERENCE: "not tried: a templateRef is never started",
     Method.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
 }
-_EXIT = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)
+_EXIT_MESSAGE = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)
+"""Matches Argo's message for a failed container, as in `main: Error (exit code 1): TEXT`, and captures the text."""
 
 
 def trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
     """Return a row for each trial in the call, or None while one is undecided."""
-    known = {trial.name: trial for trial in parse_trials(parameters.trials)}
+    trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
     names = names_in_call(parameters.call)
     latest_pods = {text(node, "templateName"): node for node in oldest_first(nodes) if text(node, "type") == "Pod"}
-    with_pods = [known[name] for name in names if name in known and known[name].method.has_pod]
+    with_pods = [
+        trials_by_name[name] for name in names if name in trials_by_name and trials_by_name[name].method.has_pod
+    ]
 
     rows: dict[str, DrillRow | None] = {}
     is_blocked = False
@@ -54,7 +61,7 @@ def trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime
     is_undecided = None in rows.values() or expects_more_pods
     if is_undecided and not _have_ended(nodes, parameters.call):
         return None
-    return [rows.get(name) or _without_result(name, known.get(name), parameters) for name in names]
+    return [rows.get(name) or _row_without_result(name, trials_by_name.get(name), parameters) for name in names]
 
 
 def _have_ended(nodes: list[Object], call: str) -> bool:
@@ -72,8 +79,8 @@ def _row(trial: Trial, node: Object, parameters: VerdictParameters, now: datetim
         if trial.method is Method.STORAGE and output(node, "result"):
             seen += "\n" + output(node, "result")
         return DrillRow(trial.title, "good", seen)
-    hopeless = parameters.drill and message.startswith(CANNOT_START) and waited > PATIENCE
-    if text(node, "phase") in FAILED or hopeless or waited.total_seconds() > trial.seconds:
+    will_never_start = parameters.drill and message.startswith(CANNOT_START) and waited > PATIENCE
+    if text(node, "phase") in FAILED or will_never_start or waited.total_seconds() > trial.seconds:
         return DrillRow(trial.title, "bad", *_failure(trial, node, parameters))
     return None
 
@@ -85,7 +92,7 @@ def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple
     pod = f"-l workflows.argoproj.io/workflow={parameters.workflow_name},{LABEL}={trial.name}"
     logs = f"{kubectl} logs {pod} -c main --tail=-1"
 
-    exit_message = _EXIT.match(message)
+    exit_message = _EXIT_MESSAGE.match(message)
     if exit_message and trial.method is Method.IMPORTS:
         return f"{exit_message[1]}; give the hook an image that has it", EXPORT
     if exit_message and trial.method is Method.STORAGE:
@@ -110,7 +117,7 @@ def _failure(trial: Trial, node: Object, parameters: VerdictParameters) -> tuple
     return f"{attempt}, and failed: {message}", logs
 
 
-def _without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
+def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
     if trial is None:
         return DrillRow(name, "bad", "this WorkflowTemplate does not have the hook; export and sync", EXPORT)
     if why := _NOT_TRIED.get(trial.method):

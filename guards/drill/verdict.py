@@ -1,7 +1,8 @@
-"""The subcommand `verdict`, whose pod runs beside the trials and reports their result.
+"""The subcommand `verdict`, which waits for the trials of the hooks and reports their result.
 
-Argo enforces the timeout of a pod that is never scheduled only when something else changes. The end of this pod is that
-change.
+A *trial* starts a hook's pod before any machine is removed. This pod runs beside the trials instead of after them,
+because a trial's pod may never be scheduled. Argo enforces the timeout of such a pod only when something else in the
+Workflow changes, and the end of this pod provides that change.
 """
 
 import shlex
@@ -45,6 +46,7 @@ def run_verdict(cluster: ManagementCluster, clock: Clock, journal: Journal, para
 def _wait_for_rows(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: VerdictParameters
 ) -> tuple[Object, list[DrillRow]]:
+    """Poll the Workflow until every trial is decided, and return the Workflow with the rows of the result table."""
     follows_the_drill = parameters.drill and SIDECAR not in names_in_call(parameters.call)
 
     def is_late_trial(node: Object) -> bool:

@@ -1,4 +1,7 @@
-"""Build the `events` output parameter of a step's pod: a JSON array of bounded size, with one event per line."""
+"""Build the `events` output parameter of a step's pod: a JSON array of bounded size, with one event per line.
+
+If there are too many events of one type, those in the middle are replaced by a single `dropped` event that counts them.
+"""
 
 import json
 from dataclasses import fields, is_dataclass, replace
@@ -23,7 +26,7 @@ OUTPUT = "events"
 FINAL = 72 * 1024
 """The size limit in bytes for the output of a step's last pod. The closing `end` event does not count toward it."""
 RETRIED = 12 * 1024
-"""The same for a pod that Argo will retry. The Workflow may keep the outputs of up to 50 such pods."""
+"""The size limit in bytes for a pod that Argo will retry. The Workflow may keep the outputs of up to 50 such pods."""
 
 SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChanged.type: 2, ReplacementChanged.type: 2}
 """The weights by which the size limit of the `events` output is divided among the event types.
@@ -31,6 +34,7 @@ SHARES = {MachineChanged.type: 7, Waiting.type: 4, Reported.type: 3, PermitChang
 Each type has its own space, so that a flood of one type cannot displace the others.
 """
 TEXT_LIMITS = {Waiting.type: 200, Reported.type: 800, Ended.type: 8_192}
+"""The length to which each string in an event is cut, by event type."""
 COMMANDS_LIMIT = 32 * 1024
 CAUSES_LIMIT = 12 * 1024
 """The bytes for the findings in the `end` event of a step's last pod."""

@@ -1,5 +1,12 @@
 """A step's output: log lines on stdout, the status message in the termination log, and Argo's outputs and progress.
 
+Besides printing it, the journal stores a step's history in two output parameters of the Workflow, which outlive the
+pod: `timeline` has the log lines, and `events` has JSON records for programs.
+
+A Workflow's size is limited, and Argo keeps the outputs of every attempt of a step, of which there can be 50. An
+attempt that may be followed by another one therefore stores a shorter history. Whether one may follow is known only at
+the end, so the journal builds a full and a short version of both outputs.
+
 An output failure never changes the result: the write is skipped, and the exit code still reports the result.
 """
 
@@ -10,6 +17,7 @@ import sys
 import threading
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from copy import deepcopy
 from datetime import datetime
 from pathlib import Path
 from typing import TextIO
@@ -51,13 +59,16 @@ class Journal:
         self._termination_log = termination_log
         self._progress_file = progress_file
         self._last: tuple[str | Finding, ...] = ()
-        # Argo keeps the outputs of up to 50 retried attempts per step, so those get the second, smaller one of each.
-        self._timelines: tuple[Timeline, ...] = Timeline(), Timeline(OF_A_RETRIED_ATTEMPT)
-        self._events = event_log.EventLog(), event_log.EventLog(event_log.RETRIED)
+        """The lines of the previous poll, which `say` does not repeat."""
+        self._full_timeline = Timeline()
+        self._short_timeline = Timeline(OF_A_RETRIED_ATTEMPT)
+        self._full_events = event_log.EventLog()
+        self._short_events = event_log.EventLog(event_log.RETRIED)
         self._replaced: int | None = None
         self._updated: int | None = None
         self._result: Result | None = None
-        self._release: str | None = None
+        self._approval_to_cancel: str | None = None
+        """The argument of the last call of `release`. It stays None in every step but `wait`."""
         self._lock = threading.Lock()
 
     @classmethod
@@ -116,7 +127,7 @@ class Journal:
         `approval` is the ID of the request's Argo Suspend node, or empty to cancel nothing. Cancelling does not count
         as approving.
         """
-        self._release = approval
+        self._approval_to_cancel = approval
 
     @property
     def released(self) -> str:
@@ -127,7 +138,7 @@ class Journal:
         """
         if self._result is None or self._result.exit in RETRIED:
             return ""
-        return self._release or ""
+        return self._approval_to_cancel or ""
 
     def end(self, now: datetime, result: Result) -> Result:
         """Write the step's final result to the log and all outputs, and return it.
@@ -146,6 +157,7 @@ class Journal:
             return self._result
 
     def _end_event(self, now: datetime, result: Result) -> Ended:
+        """Return the `end` event for a result, with its message and causes cut to their size limits."""
         cited = result.causes if result.exit is Exit.REFUSED else ()  # a timeout cites rules only as context
         rule = next((cause.rule for cause in reversed(cited) if cause.rule), "")
         message = result.reason_within(event_log.TEXT_LIMITS[Ended.type])
@@ -179,7 +191,8 @@ class Journal:
         for line in lines:
             timeline.add(printable(line, LINE_LIMIT))
         with self._lock:
-            self._timelines = (timeline,)
+            self._full_timeline = timeline
+            self._short_timeline = deepcopy(timeline)  # the run's log is stored in full, even by a retried attempt
 
     def _add_to_timelines(self, now: datetime, text: str) -> str:
         """Sanitize a log line, add it to the `timeline` output and return it.
@@ -187,14 +200,15 @@ class Journal:
         Call this before printing the line, because printing can block on a pipe without a reader.
         """
         line = printable(text, LINE_LIMIT)
-        for timeline in self._timelines:
+        for timeline in (self._full_timeline, self._short_timeline):
             timeline.add(f"{now:%m-%d %H:%M:%S} {line}")  # with the day: a wait may last for days
         return line
 
     def _keep(self, event: Event) -> None:
+        """Add an event to the `events` output, unless this journal writes no outputs."""
         if self._outputs is not None:
-            for log in self._events:
-                log.add(event)
+            self._full_events.add(event)
+            self._short_events.add(event)
 
     def _emit(self, now: datetime, line: str, event: Event | None) -> None:
         """Print a log line. The `rehearse` simulation overrides this to keep each line with its event."""
@@ -211,13 +225,14 @@ class Journal:
             return
         self.outputs({"decision": str(result.decision or ""), "summary": result.text_within(OUTPUT_LIMIT)})
         self.outputs(_suspension_outputs(result))
-        is_wait_step = self._release is not None
+        is_wait_step = self._approval_to_cancel is not None
         if is_wait_step:
             self.outputs({suspension.RELEASED: self.released})
 
         may_run_again = result.exit in RETRIED or result.suspension or is_wait_step
-        index = -1 if may_run_again else 0  # the last of each has the smaller size limit
-        self.outputs({"timeline": self._timelines[index].text(), event_log.OUTPUT: self._events[index].text()})
+        timeline = self._short_timeline if may_run_again else self._full_timeline
+        events = self._short_events if may_run_again else self._full_events
+        self.outputs({"timeline": timeline.text(), event_log.OUTPUT: events.text()})
 
 
 def _suspension_outputs(result: Result) -> dict[str, str]:

@@ -14,6 +14,8 @@ from guards.runner.poller import Poller
 
 @dataclass
 class Announcer:
+    """Reports the polls of one step, and remembers what it has already reported."""
+
     poller: Poller
     _machines: dict[str, Observed] | None = None
     """The machines at the previous poll. None before the first."""

@@ -1,4 +1,8 @@
-"""Announce that a run will not finish its rollout, in the log and as a notification."""
+"""Announce that a run will not finish its rollout, in the log and as a notification.
+
+A long rollout can exceed the run's deadline, or the size limit of its Workflow object. Both can be estimated early, so
+the operator is warned before the run reaches the limit.
+"""
 
 from dataclasses import dataclass, field
 
@@ -31,11 +35,15 @@ class Forecaster:
         for finding in unannounced:
             self._logged.add(finding.key)
             self.journal.line(poll.now, finding)
-            self.session.renew_and_store(poll)  # the delivery must not be noted under the previous run's name
+            # At the first poll, the Lease still has the previous run's state, where the delivery would be recorded.
+            self.session.renew_and_store(poll)
         return self._send(poll, unannounced)
 
     def repeat(self, poll: Poll) -> Poll:
-        """Retry or refresh the notifications. Call it after all others, which a failed delivery would hold back."""
+        """Retry or refresh the forecast's notifications.
+
+        Call it after the poll's other notifications, because a failed delivery pauses all deliveries for a minute.
+        """
         return self._send(poll, self._findings)
 
     def _send(self, poll: Poll, findings: list[Finding]) -> Poll:

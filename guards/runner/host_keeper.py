@@ -1,5 +1,9 @@
 """Follow the hosts that a rollout frees, and reboot those that Sidero cannot.
 
+A host is *freed* when its Machine is gone. Sidero wipes it at its next network boot, but cannot power-cycle a host
+without a BMC, which keeps running the old Talos *installation*. The run then sends the reboot through the Talos API.
+That reboot destroys the host's data, so it must never reach a host that is in use again.
+
 The order of a reboot is what makes it safe. The connection to the old installation is opened first, then the Server is
 read, and the request goes over that same connection. A connection cannot outlive a boot, so the request cannot reach an
 installation that has started since. The data is judged before the request is recorded, and again before it is sent.
@@ -45,7 +49,7 @@ from guards.talos.ports import TalosError, TalosHosts, Unproven
 READ_EVERY = timedelta(seconds=10)
 """How often the Servers are read while a host is on its way back. A run may list them, but not watch them."""
 AT_ONCE = timedelta(seconds=1)
-"""How soon the poll follows that tells an operator what a read of the storage has found."""
+"""The delay until the next poll after a host's storage risks have changed, so that the operator is told promptly."""
 
 
 @dataclass
@@ -82,28 +86,32 @@ class HostKeeper:
         """Reboot a host if one is due. A step that ends reboots none, because nothing would follow it."""
         if verdict.exit is not None or not _has_hosts_to_follow(poll):
             return poll, verdict
-        watched = [host for host in left_hosts(poll) if needs_storage_read(poll, host)]
-        has_work = bool(watched or reboots.due_hosts(poll))
+        hosts_with_storage = [host for host in left_hosts(poll) if needs_storage_read(poll, host)]
+        has_work = bool(hosts_with_storage or reboots.due_hosts(poll))
         within = READ_EVERY if has_work or is_any_host_awaited(poll) else verdict.poll_within
         if has_work and _is_due(self._tried_at, poll):
-            for host in watched:
+            for host in hosts_with_storage:
                 self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
                 poll = with_host(poll, self._with_storage_risks(poll, host))
             for host in reboots.due_hosts(poll):
                 poll = self._try_reboot(poll, host)
             self._tried_at = self.clock.now()
-            if any(host.storage_risks != poll.run_state.freed_hosts[host.server].storage_risks for host in watched):
+            if any(
+                host.storage_risks != poll.run_state.freed_hosts[host.server].storage_risks
+                for host in hosts_with_storage
+            ):
                 within = AT_ONCE
         return poll, replace(verdict, poll_within=min(verdict.poll_within, within))
 
     def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
+        """Reboot the host if that is safe. Return the poll with the host's new stage, or with the obstacle."""
         if awaits_first_heartbeats(poll):
             return poll
         try:
             talos = self._usable_client(poll)
             answer = reboots.old_installation(host, talos.identify({host.server: host.addresses})[host.server])
             if isinstance(answer, str):
-                # After a request, silence is what a host on its way to the agent looks like.
+                # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
                 return with_host(poll, replace(host, obstacle="" if host.reboots else answer))
             if reboots.has_booted_again(host, answer):
                 returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
@@ -118,7 +126,8 @@ class HostKeeper:
         obstacle = printable(reason, 400)
         self._log_once(poll, f"{host} is not rebooted: {obstacle}")
         if host.stage is HostStage.RELEASED and data_risks(poll, host):
-            obstacle = ""  # the risks have their own page, and this would cause another when they end
+            # The operator is already notified of the risks. A stored obstacle would notify again when they end.
+            obstacle = ""
         return with_host(poll, replace(host, obstacle=obstacle))
 
     def _with_storage_risks(self, poll: Poll, host: FreedHost) -> FreedHost:
@@ -176,6 +185,7 @@ class HostKeeper:
         return with_host(poll, host)
 
     def _require_authority(self, poll: Poll) -> None:
+        """Raise Withheld unless this run holds the Lease, its step still runs, and nothing on the Cluster stops it."""
         parameters = poll.parameters
         _withhold_for(self.session.why_not)
         OwnWorkflow(self.cluster, self.session).require_running()

@@ -1,6 +1,8 @@
-"""Record a departure that came between a stopped step's last poll and its end.
+"""Record that a machine began to leave between a stopped step's last poll and the end of the run.
 
-Only the deleting Machine shows that it left before its permit was revoked. Without that proof, no run reboots its host.
+A run reboots a freed host only if its machine left with a permit. If the run is stopped just as Cluster API uses the
+permit, no poll has seen that. The only proof is on the Machine that is being deleted, which will soon be gone. So the
+`report` step polls once more, and stores the result in the Lease for the next run.
 """
 
 from dataclasses import replace
@@ -14,7 +16,10 @@ from guards.parameters import Parameters
 
 
 def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> str:
-    """Return "" on success, or else a note for the run's status message. Call it before releasing the Lease."""
+    """Store in the Lease whether the machine of each freed host left with a permit.
+
+    Return "" on success, or else a note for the run's status message. Call it before releasing the Lease.
+    """
     lock = LeaseLock(cluster, clock, parameters)
     try:
         if not lock.is_ours() or lock.acquire(first_pod=False):

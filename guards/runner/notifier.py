@@ -32,7 +32,7 @@ AGAIN_AFTER = timedelta(minutes=1)
 """How long to send no notifications after a delivery has failed."""
 DELIVERY_TIMEOUT = timedelta(minutes=1)
 """The time for which a run's final message is retried."""
-AT_THE_END = 10.0
+FINAL_RETRY_SECONDS = 10.0
 """The seconds between two attempts to send a run's final message."""
 
 
@@ -75,7 +75,7 @@ class Notifier:
         """The time at which this pod last sent each message, by message ID."""
 
     def after_poll(self, poll: Poll, verdict: Verdict, first: Iterable[Message] = ()) -> Poll:
-        """Send the notifications that this poll gives rise to.
+        """Send the messages in `first`, and then the notifications that this poll gives rise to.
 
         Return the poll with a run state that records which were delivered.
         """
@@ -102,7 +102,7 @@ class Notifier:
             poll = self.after_poll(poll, verdict)
             if self._last_error is None or self._clock.now() >= until:
                 return poll
-            self._clock.wait(AT_THE_END)
+            self._clock.wait(FINAL_RETRY_SECONDS)
             self._session.renew_and_store(poll)
 
     def end(self, poll: Poll, result: Result) -> None:
@@ -175,4 +175,4 @@ def tell_end(
         repeat = True
         if (arrived and not keep_sending) or clock.now() >= deadline:
             return "" if arrived else f"notification not sent: {problem}"
-        clock.wait(AT_THE_END)
+        clock.wait(FINAL_RETRY_SECONDS)

@@ -1,4 +1,7 @@
-"""Read the run's own Workflow: whether it is suspended or has ended, and which of its hooks have finished."""
+"""Read the run's own Workflow: whether it is suspended or has ended, and which of its hooks have finished.
+
+An operator can suspend or stop a Workflow while the step's pod keeps running, so the pod must check before it acts.
+"""
 
 from dataclasses import dataclass, replace
 
@@ -22,6 +25,7 @@ class OwnWorkflow:
     is_unreadable: bool = False
     """Whether the last `read_into` failed, so that the Workflow may be suspended without this run knowing it."""
     has_ended: bool = False
+    """Whether the last successful `read_into` found that Argo no longer runs this step."""
 
     def read_into(self, poll: Poll) -> Poll:
         """Return the poll with the Workflow's current state, or unchanged if that cannot be read."""
@@ -40,7 +44,7 @@ class OwnWorkflow:
             display=display,
         )
         if state == poll.run_state.workflow:
-            return poll  # it keeps what has been computed from it
+            return poll  # a new Poll would lose the results that are cached for this one
         return replace(poll, run_state=replace(poll.run_state, workflow=state))
 
     def require_running(self) -> None:
@@ -60,8 +64,9 @@ class OwnWorkflow:
         return self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
     def _display(self, workflow: Object, poll: Poll) -> Display:
+        """Return the state of the hooks as the Workflow's nodes show it, with the cause of any failure."""
         nodes = nodes_by_id(workflow)
         display = display_of(workflow, nodes)
-        if any(run.failure for run in display.hooks):
+        if any(hook.failure for hook in display.hooks):
             display = display_of(workflow, nodes_by_id(with_causes(self.cluster, workflow, is_failed_hook)))
         return replace(display, unscheduled=unscheduled_hook(workflow, nodes, poll.snapshot.server_time))

@@ -1,4 +1,17 @@
-"""The one place that writes a new permit, and the conditions that it checks immediately before the write."""
+"""Write new and renewed permits to the RolloutPermit, after the last safety checks.
+
+`gatekeeper` decides which permits there should be. Cluster API may remove a machine as soon as its permit is stored, so
+a new permit is written only if all of this is true immediately beforehand:
+
+1. This run holds the Lease, and no other pod of the run has written to it since this pod last saw it.
+2. The Lease has what a restarted pod could not find out again: which machines may have the last copy of some data, and
+   which Talos installations the run may reboot.
+3. The permit violates no safety invariant. This is a second check, independent of the rules that chose it.
+4. The poll on which the permit is based is at most FRESH old.
+
+A `Gate` is the parsed RolloutPermit. A revoked permit stays in it for a grace period, because a removal that was
+already admitted can still take effect.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
@@ -21,15 +34,20 @@ from guards.runner.revocation import Withheld, run_name
 from guards.runner.session import LeaseSession
 
 Grant = tuple[Permit, datetime | None]
-"""A permit with the time of its grant. A Machine that was updated in place can get an equal permit again."""
+"""A permit with the time of its grant.
+
+A Machine that is updated in place stays, and can later get an equal permit. Only the time tells the two apart.
+"""
 
 
 class UnsafePermit(Exception):
-    """The holds have allowed a permit that violates an invariant. Nothing was written."""
+    """Raised if the gate's rules have allowed a permit that violates an invariant. It is a bug; nothing was written."""
 
 
 @dataclass
 class PermitWriter:
+    """Writes one step's changes to the RolloutPermit, and logs them."""
+
     cluster: ManagementCluster
     clock: Clock
     journal: Journal
@@ -41,18 +59,21 @@ class PermitWriter:
     ) -> None:
         """Store the permits, the current MachineSets and the records of the replacements in one compare-and-swap.
 
+        `sets` names the up-to-date MachineSet of each MachineDeployment that has or is about to get a permit.
+        `awaiting_grant` says that a later write will add a permit, so `sets` must not expire before then.
+
         Raises Withheld, UnsafePermit, Lost if another run has the Lease, and KubeError.
         """
         old = gate_of(poll.snapshot)
         new = self._next_status(poll, permits, sets, awaiting_grant=awaiting_grant)
         if is_stored(new):
             return
-        before = _grants(old.permits)
-        after = _grants(new.permits)
+        old_grants = _active_grants(old.permits)
+        new_grants = _active_grants(new.permits)
         self._require_the_lease(old, new)
-        for permit, _ in after - before:
+        for permit, _ in new_grants - old_grants:
             self._require_safe(poll, new, permit)
-        new = self._with_revocation_times(new, before - after)
+        new = self._with_revocation_times(new, old_grants - new_grants)
 
         write_gate(self.cluster, new)  # a Conflict if anybody has written it since this poll read it
 
@@ -60,35 +81,41 @@ class PermitWriter:
         self.log_replacements(poll, new.records)
         for permit in permits:
             grant = (permit, permit.granted_at)
-            if (grant in before) != (grant in after):
-                self.log_permit(poll, permit, granted=grant in after)
+            if (grant in old_grants) != (grant in new_grants):
+                self.log_permit(poll, permit, granted=grant in new_grants)
 
     def _next_status(
         self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str], *, awaiting_grant: bool
     ) -> Gate:
+        """Return the RolloutPermit as it should be after this write."""
         old = gate_of(poll.snapshot)
         message = summary(poll, MESSAGE_LIMIT)
         new = replace(old, permits=permits, current_sets=sets, run=run_name(poll.parameters), message=message)
-        until = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
+        sets_expire_at = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
         if not self.lease_has_last_copies(poll):
-            # An open record can be the only evidence of a last copy, so none is closed before the Lease has that.
-            return replace(new, current_sets_expire_at=until)
-        # A new permit opens its record in the same write. It can equal a revoked one, so compare identity.
+            # The record of an open replacement can be the only evidence that a machine has the last copy of some
+            # data. Leave the records unchanged until the Lease lists that machine.
+            return replace(new, current_sets_expire_at=sets_expire_at)
+        # A new permit and the record of its replacement are stored together, so `records` must see the new permits.
+        # `!=` would miss a permit that is granted again, because it equals its revoked predecessor.
         if permits is not old.permits:
             poll = replace(poll, snapshot=replace(poll.snapshot, gate=new))
-        return replace(new, records=records(poll), current_sets_expire_at=until)
+        return replace(new, records=records(poll), current_sets_expire_at=sets_expire_at)
 
     def _require_the_lease(self, old: Gate, new: Gate) -> None:
-        before = _grants(old.permits)
-        after = _grants(new.permits)
-        only_revokes_its_own = after < before and old.run == new.run  # that must not wait for a slow Lease
+        """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
+        old_grants = _active_grants(old.permits)
+        new_grants = _active_grants(new.permits)
+        # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
+        only_revokes_its_own = new_grants < old_grants and old.run == new.run
         is_only_writer = only_revokes_its_own or self.session.fence.confirm()
-        grants = bool(after - before)
+        grants = bool(new_grants - old_grants)
         renews = bool({permit.expires_at for permit in new.permits} - {permit.expires_at for permit in old.permits})
         if (grants or renews) and not is_only_writer:
             raise Withheld("another process of this run has just written the Lease")
 
     def _require_safe(self, poll: Poll, new: Gate, permit: Permit) -> None:
+        """Raise Withheld if a new permit must wait, or UnsafePermit if it violates an invariant."""
         if not self.lease_has_last_copies(poll):
             raise Withheld("the Lease does not record yet which machines may hold a last copy")
         if not self._lease_has_installations(poll):
@@ -101,7 +128,10 @@ class PermitWriter:
             raise Withheld("the API server answers too slowly for current lists")
 
     def _with_revocation_times(self, gate: Gate, ended: set[Grant]) -> Gate:
-        """Date these revocations from now. Their grace must not begin at the poll, which may be long ago."""
+        """Return the gate with the `ended` grants marked as revoked now.
+
+        The time of the poll may be long past, and using it would shorten their grace period.
+        """
         now = self.clock.now() + self.clock.server_ahead()
         permits = []
         for permit in gate.permits:
@@ -110,9 +140,11 @@ class PermitWriter:
         return replace(gate, permits=tuple(permits))
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
+        """Return whether the Lease lists every machine that this run suspects of having the last copy of some data."""
         return poll.run_state.last_copies <= self.session.fence.lease_state.last_copies
 
     def _lease_has_installations(self, poll: Poll) -> bool:
+        """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
         progress = self.session.fence.lease_state.progress
         stored = {host.installation for host in progress.freed_hosts.values()} if progress else set()
         return all(host.installation in stored for host in poll.run_state.freed_hosts.values() if host.installation)
@@ -126,5 +158,5 @@ class PermitWriter:
             self.journal.line(poll.now, event.finding, event)
 
 
-def _grants(permits: Iterable[Permit]) -> set[Grant]:
+def _active_grants(permits: Iterable[Permit]) -> set[Grant]:
     return {(permit, permit.granted_at) for permit in permits if permit.revoked_at is None}

@@ -131,7 +131,8 @@ class Poller:
         if took > LONGEST:
             return snapshot  # its age withholds any permit
         later = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
-        # No rule sees the first lists, and a successor that was Ready in or after them may hold data.
+        # The first snapshot is discarded. If a successor was Ready in it or shortly afterwards, it may have received
+        # data without any rule noticing. So a change of readiness is reported as a gap in the run's observations.
         has_gap = snapshot.after_failure or _node_transitions(later) != _node_transitions(snapshot)
         return prober.carried_over(snapshot, replace(later, after_failure=has_gap))
 

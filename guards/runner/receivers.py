@@ -26,8 +26,9 @@ NTFY_JSON_LIMIT = 8_191
 """ntfy's limit for a JSON request body, in bytes. JSON escaping can expand one character to twelve bytes."""
 DISCORD_LIMIT = 4_096
 """Discord's limit for an embed description, in characters."""
-FIRING = {True: timedelta(days=1), False: timedelta(hours=1)}
-"""The lifetime of an Alertmanager alert, keyed by whether it is urgent. Nothing resolves an alert explicitly."""
+URGENT_ALERT_LIFETIME = timedelta(days=1)
+ALERT_LIFETIME = timedelta(hours=1)
+"""How long an alert fires in Alertmanager. Nothing resolves an alert explicitly."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +118,7 @@ def _webhook(url: str, message: Message) -> Request:
 def _alertmanager(url: str, message: Message) -> Request:
     """Build an Alertmanager API v2 request. Equal labels identify one alert, so a repeated message is deduplicated."""
     namespace, _, cluster = message.cluster.partition("/")
+    lifetime = URGENT_ALERT_LIFETIME if message.urgent else ALERT_LIFETIME
     alert = {
         "labels": {
             "alertname": f"CapiRollout{message.event.capitalize()}",
@@ -127,7 +129,7 @@ def _alertmanager(url: str, message: Message) -> Request:
         },
         "annotations": {"summary": _title(message), "description": _format_text(message)},
         "startsAt": message.at.isoformat(),
-        "endsAt": (message.at + FIRING[message.urgent]).isoformat(),
+        "endsAt": (message.at + lifetime).isoformat(),
     }
     return Request(url, [alert])
 
@@ -157,6 +159,8 @@ def _format_text(
     """Return the cause, then a line for each instruction and each command, in at most `limit` bytes.
 
     The cause is shortened first. If that is not enough, the most destructive remedies are left out whole.
+
+    `plain` escapes ordinary text for the receiver, and `code` formats a command.
     """
     cause = plain(message.cause or message.text)
     advice = ""

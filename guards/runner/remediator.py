@@ -2,6 +2,9 @@
 
 First recheck the evidence, confirm that this run holds the Lease, and record the intended action. Then send the request
 once, and verify its effect.
+
+An `Order` is the decision for one machine, and its `rung` is the stage of the escalation: a reboot or a delete. An
+*act* is the record of such an action in the Lease. A `Round` has the machines' answers to one set of Talos API queries.
 """
 
 from collections.abc import Callable, Iterable, Iterator

@@ -1,4 +1,12 @@
-"""Schedule the renewal of permits, so that they expire only if the run stops confirming them."""
+"""Schedule the renewal of permits, so that they expire only if the run stops confirming them.
+
+A permit expires after LIFETIME, so that a run which dies does not leave the gate open. A live run extends the permit
+shortly before then, after it has listed the MachineSets and MachineDeployments again.
+
+The RolloutPermit's `currentSets` *ties* a MachineDeployment to its up-to-date MachineSet: the admission policy keeps it
+from switching to another one, so that a permit cannot be used for a newer spec that nobody has checked. The tie is
+written before the permit, and has an expiry of its own.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -83,6 +91,8 @@ class Renewal:
         """Return the expiry of `currentSets`.
 
         The tie outlasts each permit by GRACE, because a renewal that was admitted in time can take effect that late.
+
+        `awaiting_grant` says that the permit for which the tie is made has not been written yet.
         """
         if not self.is_enforced:
             return None

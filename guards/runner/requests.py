@@ -1,4 +1,9 @@
-"""Keep the RequestRecord: a run records its request in preflight, and its ending in `report`."""
+"""Keep the RequestRecord: a run records its request in preflight, and its ending in `report`.
+
+The record is stored in the Cluster's Lease. Trigger events can be repeated, for example after an operator has stopped a
+run. From the record, a new run can tell whether somebody has asked for it, and is then *admitted*, or whether it only
+repeats an earlier request, and is *declined*. `guards.core.requests` decides, and this module does the I/O.
+"""
 
 from datetime import datetime
 
@@ -25,9 +30,11 @@ def admit(cluster: ManagementCluster, poll: Poll, last: LastRun | None) -> Resul
     parameters = poll.parameters
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     if stops_after_machine(workflow) or text(workflow, "spec", "shutdown"):
-        return None  # it grants no permit, and must not lift the stop
+        return None  # a stopping run grants no permit, and recording its request would cancel the recorded stop
     if attempts(workflow, SCOPES):
-        return None  # it was admitted before its wait, and a new record would hide that the Lease was deleted since
+        # The run was admitted earlier, and is back from a wait. If the Lease was deleted meanwhile, writing a new
+        # record would hide the deletion.
+        return None
     run = submission_of(workflow, parameters.tcp_generation)
     result = None
 
@@ -87,7 +94,10 @@ def record_announcement(cluster: ManagementCluster, clock: Clock, parameters: Pa
 
 
 def _try_change(cluster: ManagementCluster, parameters: Parameters, change: Change) -> str:
-    """One attempt is enough, because the next run or the backstop reads a missing ending from the Workflow."""
+    """Change the record. Return a note for the status message if a failure is worth reporting, otherwise "".
+
+    One attempt is enough, because the next run or the backstop reads a missing ending from the Workflow.
+    """
     try:
         change_record(cluster, parameters, change)
     except (Forbidden, NotFound, Unreadable):

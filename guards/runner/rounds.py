@@ -1,5 +1,12 @@
 """The subcommand `round`, whose pod waits until hooks are due or the next round begins.
 
+A *round* is the part of the Workflow that shows one machine's replacement and runs its hooks. The step that supervises
+the rollout decides when hooks are due, but a pod cannot call an Argo template. So that step writes the round's stage to
+the Lease. This pod then ends with output parameters, from which Argo starts the hooks.
+
+With `parameters.chained`, the last pod of one round also waits for the next round. The WorkflowTemplates of earlier
+releases have a loop instead, with one pod for each stage.
+
 The pod learns how far the replacement has come by reading the Cluster's Lease. It never writes to the Lease.
 """
 
@@ -136,6 +143,7 @@ def _has_left_stage(current: Round, parameters: RoundParameters) -> bool:
 
 
 def _calls(current: Round) -> dict[str, str]:
+    """Return the encoded hook arguments of each phase of the round, by the name of their output parameter."""
     return {phase.template: call for phase, call in current.calls.items()}
 
 
@@ -185,6 +193,7 @@ def _run_state(lease: Object, parameters: RoundParameters) -> RunState | None:
 
 
 def _step_phase(cluster: ManagementCluster, parameters: RoundParameters) -> str:
+    """Return the final Argo phase of the supervising step, or "" if it is running or will be retried."""
     nodes = _read_nodes(cluster, parameters)
     supervisor = supervisor_of(nodes, parameters.sequence, parameters.scope)
     if not supervisor:

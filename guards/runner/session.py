@@ -1,4 +1,9 @@
-"""Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped."""
+"""Persist a step's state in the Cluster's Lease, so that a restarted pod continues where the previous one stopped.
+
+The Lease is also the lock that lets only one run act on a Cluster, and `LeaseSession.fence` is that lock. A step calls
+`inherit`, then `take_up` if the run is already under way, and `begin`. It calls `renew_and_store` at every poll, and
+ends with `finish` or `suspend`.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -187,6 +192,7 @@ class LeaseSession:
         )
 
     def _count_absent(self, snapshot: Snapshot) -> None:
+        """Track for how long each Machine that was rebooted or deleted has been missing, so that its record can go."""
         if snapshot.taken_at == self._counted_at:
             return
         self._counted_at = snapshot.taken_at

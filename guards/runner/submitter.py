@@ -82,7 +82,7 @@ def _follow(cluster: ManagementCluster, clock: Clock, journal: Journal, paramete
     follower = Follower(cluster, clock, namespace, name, text(run, "metadata", "uid"), tell)
     result = follower.to_the_end(None)
     if result.exit is Exit.DONE and _was_superseded(follower.workflow):
-        # For `wait` that is a success. But the next step must not take it for a finished rollout.
+        # A run that gives way to a newer one ends successfully, but the user's next step expects a finished rollout.
         command = cli_hint("watch", parameters.cluster_name, parameters.cluster_namespace)
         watch = inspection("follow the newer run", command)
         return Result.failed(Exit.REFUSED, Finding("new-run", result.sentence, remedies=(watch,)))

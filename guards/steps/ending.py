@@ -1,4 +1,8 @@
-"""The steps that end a run: `conclude` and `report`."""
+"""The steps that end a run: `conclude` and `report`.
+
+`conclude` prepares the `afterRollout` hooks. `report` is the Workflow's exit handler. Both derive the run's result from
+the Workflow's status and revoke the permits, because an earlier step may have been killed before it could.
+"""
 
 from guards.core.gate.commands import repeated
 from guards.core.lease_state import LeaseState, figures
@@ -40,7 +44,7 @@ def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     problem = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     nodes = nodes_by_id(workflow)
-    have_run = any(run.phase is Phase.AFTER_ROLLOUT for run in hook_runs(nodes, parameters.workflow_name))
+    have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in hook_runs(nodes, parameters.workflow_name))
     pools = pools_shown(nodes)
     names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not have_run else ()
     values = {
@@ -72,7 +76,7 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     result = result_of_run(cluster, clock, parameters)
     problems = []
     if parameters.enforce:
-        if result.is_stop and result.exit is not Exit.REFUSED:  # no step had time to say it
+        if result.is_stop and result.exit is not Exit.REFUSED:  # no step had time to list the unfinished work
             result = _with_what_is_undone(environment, parameters, result)
         problems.append(revoke_all(cluster, clock, parameters, result))
         if result.is_stop and parameters.reboot_freed:
@@ -89,7 +93,8 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     if environment.receiver is not None:
         delivery_problem = tell_end(clock, environment.receiver, parameters, result, lease_state)
         problems.append(delivery_problem)
-        # Without a next command, as after a lost pod or a crash, the backstop's notification is still news.
+        # Recording the delivery delays the backstop's reminder. After a lost pod or a crash, this notification has
+        # no command to offer, so the operator needs that reminder at once.
         if result.exit not in (Exit.DONE, Exit.USAGE) and _offers_a_command(result) and not delivery_problem:
             record_announcement(cluster, clock, parameters)
     return result.noting(*problems)

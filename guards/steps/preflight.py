@@ -1,4 +1,8 @@
-"""The `preflight` step, which decides whether a run may begin."""
+"""The `preflight` step, which decides whether a run may begin.
+
+Its decision is an output parameter, on which the later steps depend. `preflight` of `guards.core.rollout` decides, and
+this module supplies what that needs: the cluster's state, the last run's result, and any newer run.
+"""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -51,7 +55,8 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     needs_admission = uses_lease and bool(parameters.workflow_uid)
     while True:
         lease_state, holder = peek_lease(environment, parameters, poller) if uses_lease else (LeaseState(), None)
-        if needs_admission and not holder:  # a holder keeps this run from starting, and its own request must stay
+        # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
+        if needs_admission and not holder:
             needs_admission = False
             if declined := poller.reachable(partial(admit, environment.cluster, poll, lease_state.outcome)):
                 return declined
@@ -68,6 +73,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
 
 def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -> Finding | None:
+    """Return what preflight must wait for before `result` is final, or None if it is final now."""
     if result.decision is Decision.CONVERGED:
         waits = heartbeats_to_succeed(poll)
         return Finding("", waits[0].reason) if waits else None
@@ -83,7 +89,8 @@ def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
             environment.journal.say(poll.now, str(finding))
         result = result.noting(expiry_note(poll))
     call = trial_call(poll.snapshot, poll.parameters, drill=False) if poll.parameters.enforce else ""
-    environment.journal.outputs({CALL: call})  # also if empty: the output's default fails the trials
+    # Write the output even if there is no hook to try. Argo would otherwise use its default, which fails the trials.
+    environment.journal.outputs({CALL: call})
     return _with_live_gate(environment, poll, result)
 
 

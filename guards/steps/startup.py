@@ -106,6 +106,7 @@ def has_lease(environment: Environment, parameters: Parameters, poller: Poller, 
 
 
 def peek_lease(environment: Environment, parameters: Parameters, poller: Poller) -> tuple[LeaseState, str | None]:
+    """Return the state stored in the Lease, and any other run that holds it, without acquiring the Lease."""
     return poller.reachable(LeaseLock(environment.cluster, environment.clock, parameters).peek)
 
 

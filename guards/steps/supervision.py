@@ -1,4 +1,8 @@
-"""The steps that supervise a rollout: `control-plane`, `workers` and `wait`."""
+"""The steps that supervise a rollout: `control-plane`, `workers` and `wait`.
+
+This module sets each step up: it checks permissions, resumes from the Lease, and creates the step's collaborators. The
+polling loops are in `guards.runner.loop` and `guards.runner.standby`.
+"""
 
 from contextlib import suppress
 from dataclasses import dataclass
@@ -124,7 +128,11 @@ def _start_or_early_result(
 def _refusal(
     environment: Environment, poller: Poller, first: Snapshot, lease_state: LeaseState, *, has_record: bool
 ) -> Result | None:
-    """Repeat what may have changed since preflight, such as while the run was in the fleet's queue."""
+    """Return the result of a step that may not begin after all, or None if it may.
+
+    Preflight's checks can be outdated, for example after a wait in the fleet's queue. `has_record` says whether there
+    is a request record in the Lease to check as well.
+    """
     poll = Poll(first, RunState(started_at=first.taken_at), poller.observer.parameters)
     refused = step_may_begin(poll, lease_state)
     if refused or not has_record:

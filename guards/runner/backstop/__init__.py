@@ -1,6 +1,9 @@
-"""The `backstop` step: one pass that compares each Cluster with its record, and starts the runs of lost events.
+"""The `backstop` step, which runs periodically and notices rollouts that wait without a run.
 
-An error fails the step and withholds the ping, but does not keep the pass from the other Clusters.
+One execution is a *pass*. It starts the runs whose trigger event was lost (`lost_events`), and then visits each Cluster
+(`clusters`). Finally it pings an outside monitoring service, which alerts a person if the pings stop.
+
+An error fails the step and withholds the ping, but the pass still visits the other Clusters.
 """
 
 from guards.core.verdict import Result
@@ -30,7 +33,7 @@ def run_backstop(
         for report in part:
             journal.line(clock.now(), report.text)
             reports.append(report)
-    # A missing ping is the only way left to tell a person what the pass could not.
+    # If something has failed or nobody could be notified, omit the ping, so that the monitoring service alerts.
     may_ping = not any(report.exit or report.is_unannounced for report in reports)
     journal.count({MAY_PING: int(may_ping)})
     if may_ping and (problem := surroundings.ping()):

@@ -1,4 +1,9 @@
-"""Compare each Cluster of the config file with its record: start the run that was asked for, or notify."""
+"""The part of the periodic `backstop` step that finds Clusters whose outdated machines wait without a run.
+
+Each Cluster's Lease has a `RequestRecord`, which says what the last run was asked to do and how it ended. If the
+waiting work has been asked for, the backstop starts a run. Otherwise it notifies a person, as it also does about
+credentials that expire soon. One visit to all Clusters is a *pass*.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -43,7 +48,7 @@ class Surroundings:
 
     receiver: Callable[[Parameters], Receiver | None] = lambda _: None
     expiries: Callable[[Poll], Iterable[Finding]] = lambda _: ()
-    """Finds a Cluster's credentials and certificates that expire soon. Each finding has a key that lasts."""
+    """Finds a Cluster's credentials and certificates that expire soon. A finding has the same key in every pass."""
     ping: Callable[[], str | None] = lambda: None
     """Pings the outside service, if there is one. Returns why that failed."""
 
@@ -57,7 +62,10 @@ class ClusterPass:
     parameters: BackstopParameters
     surroundings: Surroundings
     _undeliverable: dict[str, str] = field(default_factory=dict)
-    """Why each receiver has failed in this pass, by its Secret. Its timeout would add up over a fleet."""
+    """The error of each receiver that has failed in this pass, by the name of its Secret.
+
+    Such a receiver is not tried again, because one timeout for each Cluster would add up in a large fleet.
+    """
     _health_checks: dict[str, list[HealthCheckRow]] = field(default_factory=dict)
 
     def __iter__(self) -> Iterator[Report]:
@@ -86,6 +94,7 @@ class ClusterPass:
         return settings | {"workflowNamespace": self.parameters.workflow_namespace}
 
     def _visit(self, name: str, settings: Mapping[str, str], runs: list[UnfinishedRun]) -> Iterator[Report]:
+        """Examine one Cluster, start a run or notify if that is needed, and yield what was found or done."""
         parameters = read_parameters(settings)
         # The record is read first. If it is the same afterwards, no run has begun or ended during the poll.
         stored = read_record(self.cluster, parameters)
@@ -136,12 +145,13 @@ class ClusterPass:
         target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
         body = run_workflow({"name": name}, namespace, target | arguments, self.parameters.instance_id)
         body["metadata"]["annotations"][SUBMITTED_BY] = BY_THE_BACKSTOP
-        with suppress(Conflict):  # an earlier pass has ended before it could record that
+        with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
             self.cluster.create(WORKFLOW, namespace, body)
         self._replace_record(poll.parameters, record, replace(record, started=name))
         return True
 
     def _announce(self, poll: Poll, record: RequestRecord, notice: Notice) -> Report:
+        """Send a notice to the Cluster's receiver if it is due, record the delivery, and return the log line."""
         parameters = poll.parameters
         now = poll.snapshot.server_time
         report = Report(sentences.message(notice.findings), is_news=True)

@@ -1,4 +1,9 @@
-"""Check the control planes of each namespace, and start the runs whose trigger event was lost."""
+"""Check the control planes of each namespace, and start the runs whose trigger event was lost.
+
+Argo Events starts one run for each `metadata.generation` of a control plane, but misses a change that happens while it
+is down. The run's name follows from the generation, so the backstop can tell that a run is missing, and cannot create
+it twice.
+"""
 
 from collections.abc import Iterator
 
@@ -22,8 +27,8 @@ from guards.shared.naming import CLUSTER_LABEL
 def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[Report]:
     if parameters.control_planes == (NO_CONTROL_PLANES,):
         return
-    of_talos = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
-    for entry in parameters.control_planes or of_talos:
+    talos_defaults = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
+    for entry in parameters.control_planes or talos_defaults:
         namespace, _, kind = entry.partition("/")
         yield from _check_namespace(cluster, clock, parameters, namespace, kind)
 
@@ -45,12 +50,19 @@ def _check_namespace(
     for generation in generations:
         if isinstance(generation, Malformed):
             yield failed("unreadable", generation)
-        elif _is_of_this_step(parameters, generation) or judge(generation, False, clock.now()).need is Need.START:
+        elif (
+            _is_assigned_to_this_step(parameters, generation)
+            or judge(generation, False, clock.now()).need is Need.START
+        ):
             yield _check_control_plane(cluster, clock, parameters, generation)
 
 
-def _is_of_this_step(parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
-    """Any other Cluster costs a request only after a recent change. It may be unlisted, and so have no other step."""
+def _is_assigned_to_this_step(parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
+    """Return whether this step is responsible for the control plane's Cluster.
+
+    Other Clusters are checked only after a recent change, to save requests. They cannot be ignored, because a Cluster
+    that rollout.yaml does not list is assigned to no step.
+    """
     if not (parameters.clusters and generation.cluster):
         return True
     return f"{generation.namespace}/{generation.cluster}" in parameters.clusters
@@ -104,6 +116,7 @@ def _run_exists(cluster: ManagementCluster, namespace: str, name: str) -> bool:
 
 
 def _is_recorded(cluster: ManagementCluster, generation: ControlPlaneGeneration) -> bool:
+    """Return whether the request record in the Cluster's Lease already covers this generation."""
     record = read_record(cluster, Parameters(cluster_name=generation.cluster, cluster_namespace=generation.namespace))
     return generation.is_in(record)
 

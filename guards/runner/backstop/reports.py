@@ -1,4 +1,4 @@
-"""The lines of a pass's log."""
+"""The results of a pass, which is one execution of the periodic `backstop` step. Each becomes a line of its log."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ from guards.flags import BadInput
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import Unreadable
 
-_NEXT = {
+_ADVICE = {
     Exit.UNREACHABLE: "the next pass retries",
     Exit.FORBIDDEN: "next: kubectl apply -k overlay/management/capi-rollout",
 }
@@ -26,5 +26,6 @@ class Report:
 
 
 def failed(subject: str, error: KubeError | Unreadable | BadInput) -> Report:
-    following = _NEXT.get(error.exit)
-    return Report(f"{subject}: {error}" + (f"; {following}" if following else ""), error.exit)
+    """Return the report of an error about `subject`, with advice on what happens or should be done next."""
+    advice = _ADVICE.get(error.exit)
+    return Report(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)
