@@ -126,9 +126,8 @@ def sync_windows(windows: Iterable[str]) -> Manifest:
 
 
 def _sync_window(window: Window) -> Manifest:
-    days = (
-        "*" if len(set(window.days)) == len(DAYS) else ",".join(str((day + 1) % 7) for day in window.days)
-    )  # 0 = Sunday
+    cron_days = [str((day + 1) % 7) for day in window.days]  # day 0 is Monday in a Window, but Sunday in cron
+    days = "*" if len(set(window.days)) == len(DAYS) else ",".join(cron_days)
     return {
         "kind": "allow",
         "schedule": f"{window.start.minute} {window.start.hour} * * {days}",

@@ -1,7 +1,11 @@
 """The backstop: an optional CronWorkflow that compares each Cluster with its record every ten minutes.
 
-It calls a WorkflowTemplate, so that it also works with `templateReferencing: Strict`. It has no exit handler, because
-Argo exempts those from the deadline.
+The record, in the cluster's Lease, says what the last run was asked to do and why it ended. Each execution of the
+CronWorkflow is called a *pass*. A pass can end with a *ping*: a request to an outside monitoring service, which raises
+an alarm if the pings stop.
+
+The CronWorkflow calls a WorkflowTemplate, so that it also works with `templateReferencing: Strict`. It has no exit
+handler, because Argo exempts those from the deadline.
 """
 
 from collections.abc import Sequence
@@ -38,7 +42,7 @@ CLUSTERS_PER_STEP = 100
 @isolated
 def workflow_template(site: Site) -> Manifest:
     """Return the backstop's WorkflowTemplate. It has one step, or parallel ones for a large fleet."""
-    parts = _parts(site)
+    parts = _clusters_by_step(site)
     with WorkflowTemplate(
         name=BACKSTOP,
         namespace=site.argo.namespace,
@@ -55,7 +59,7 @@ def workflow_template(site: Site) -> Manifest:
         if len(parts) == 1:  # constructing a Script in this context adds it to the template
             _step(site, VERB, parts[0], site.backstop_ping)
         else:
-            _parallel_steps(site, parts)
+            _add_parallel_steps(site, parts)
     return in_reading_order(pinned(template.to_dict(), timedelta(seconds=DAY)))
 
 
@@ -102,7 +106,10 @@ def talos_secrets(site: Site) -> list[str]:
 
 
 def kubeconfig_secrets(site: Site, cluster: Cluster) -> set[str]:
-    """Return the Secrets with a cluster's read-only kubeconfigs. The others have the same CA, and a lasting token."""
+    """Return the Secrets with a cluster's read-only kubeconfigs, whose expiry the backstop watches.
+
+    The kubeconfigs that may change the cluster need no watching: they have the same CA, and a lasting token.
+    """
     if not site.enforces(cluster):
         return set()
     secrets = {KUBECONFIGS}
@@ -114,8 +121,11 @@ def kubeconfig_secrets(site: Site, cluster: Cluster) -> set[str]:
     return secrets
 
 
-def _parts(site: Site) -> list[list[Cluster]]:
-    """Divide the clusters among steps. Few Secrets per step also limit the time lost to receivers that are down."""
+def _clusters_by_step(site: Site) -> list[list[Cluster]]:
+    """Divide the clusters among steps, within the limits on a step's clusters and on its mounted Secrets.
+
+    The limit on Secrets also bounds the time that a step can lose to notification receivers that are down.
+    """
     parts: list[list[Cluster]] = []
     mounted: set[str] = set()
     for cluster in site.clusters:
@@ -128,7 +138,7 @@ def _parts(site: Site) -> list[list[Cluster]]:
     return parts
 
 
-def _parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
+def _add_parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
     scripts = {name: _step(site, name, clusters, None) for name, clusters in numbered(VERB, parts)}
     ping = _step(site, PING, [], site.backstop_ping) if site.backstop_ping else None
     with Steps(name="all") as steps:
@@ -141,11 +151,11 @@ def _parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
 
 
 def _step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
-    urls = dict.fromkeys(filter(None, (*map(site.notify_secret_of, clusters), ping_secret)))
+    url_secrets = dict.fromkeys(filter(None, (*map(site.notify_secret_of, clusters), ping_secret)))
     kubeconfigs: set[str] = set()
     for cluster in clusters:
         kubeconfigs |= kubeconfig_secrets(site, cluster)
-    volumes = backstop_volumes(urls, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
+    volumes = backstop_volumes(url_secrets, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
     inputs = _inputs(site, clusters, ping_secret)
     return script(site, VERB, inputs, name=name, outputs=[summary(), output(MAY_PING, "0")], volumes=volumes)
 

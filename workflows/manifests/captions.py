@@ -1,4 +1,8 @@
-"""What the WorkflowTemplates say about themselves to a person."""
+"""The explanatory text in the exported WorkflowTemplates.
+
+There are three kinds: the title and description that the Argo UI shows, the YAML comment above each template, and the
+*legend*, a comment at the top of the file that explains its notation.
+"""
 
 import json
 
@@ -23,11 +27,11 @@ NAMED = 20
 """The maximum number of enforced clusters listed in the template's description."""
 
 
-def _described(title: str, description: str) -> dict[str, str]:
+def _ui_annotations(title: str, description: str) -> dict[str, str]:
     return {"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description}
 
 
-OF_DRILLS = _described(
+OF_DRILLS = _ui_annotations(
     "CAPI rollout drill",
     "Tries a cluster's preconditions, checks, notification, hooks and storage steps. It replaces no machine. "
     "Set clusterName and clusterNamespace; the result is the log of the last `verdict` step.",
@@ -37,27 +41,31 @@ OF_DRILLS = _described(
 def of_runs(site: Site) -> dict[str, str]:
     """Return the annotations with the title and description that the Argo UI shows."""
     if not site.enforced:
-        return _described("CAPI rollout: watches, and says when to stop", WATCH_MODE)
+        return _ui_annotations("CAPI rollout: watches, and says when to stop", WATCH_MODE)
     if site.enforced == site.clusters:
-        return _described("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE)
+        return _ui_annotations("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE)
     names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:NAMED])
     if len(site.enforced) > NAMED:
         names += f" and {len(site.enforced) - NAMED} more"
     both = f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
-    return _described("CAPI rollout: enforces or watches, by cluster", both)
+    return _ui_annotations("CAPI rollout: enforces or watches, by cluster", both)
 
 
-_OF_A_SCOPE = {
+_SCOPE_COMMENTS = {
     "{}": "Watches the {} and fails if too many are down. In enforce mode, permits each removal.",
     "roll-{}": "Replaces the {}. After a wait, such as for an approval, it starts again with preflight.",
     "supervise-{}": "Supervises the {}, and in parallel runs their rounds. Fails if `supervise` does.",
     "queue-{}": "Takes a slot of maxConcurrentClusters, repeats preflight, supervises the {} and runs their rounds.",
 }
 _MACHINES = {"control-plane": "control-plane machines", "workers": "workers"}
-_OF_TEMPLATES = {
+_COMMENTS = {
     "rollout": "The entrypoint. After a failed step, only the last step runs, and then `report`, which fails the run.",
     "preflight": "Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.",
-    **{name.format(scope): text.format(of) for name, text in _OF_A_SCOPE.items() for scope, of in _MACHINES.items()},
+    **{
+        name.format(scope): text.format(noun)
+        for name, text in _SCOPE_COMMENTS.items()
+        for scope, noun in _MACHINES.items()
+    },
     "rounds": "One round per machine, in batches of five. `more` and `rest` add batches until `round` is `none`.",
     "next": "Waits until `supervise` ends or names a machine in the Lease. Runs first, and after a failed round.",
     "round": "Splits `round` into its fields. If it fails, `supervise` decides whether the run fails.",
@@ -86,15 +94,15 @@ _OF_TEMPLATES = {
     "backstop": "Compares each Cluster with its record: starts the run that is due, or notifies.",
     "backstop-ping": "Pings the outside service, unless a step has failed or left something unannounced.",
 }
-_IN_WATCH_MODE = _OF_TEMPLATES | {
+_WATCH_MODE_COMMENTS = _COMMENTS | {
     **{
-        scope: f"Watches the {of}, and fails if too many are down. Holds nothing back."
-        for scope, of in _MACHINES.items()
+        scope: f"Watches the {noun}, and fails if too many are down. Holds nothing back."
+        for scope, noun in _MACHINES.items()
     },
     "report": "The exit handler, also after a failure or `argo stop`. Notifies, and sets the result.",
 }
 
-_ADDED = "Added by the config file's `customize` function."
+_CUSTOM_COMMENT = "Added by the config file's `customize` function."
 
 _ODDITIES = {
     '"default": "e30="': "e30= is base64 of {}. If preflight gives no list of hooks, `trials` gets that and fails.",
@@ -108,21 +116,22 @@ _ODDITIES = {
 def of_templates(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
     names = [template["name"] for template in manifest["spec"]["templates"]]
-    return {name: _of_template(name, _OF_TEMPLATES if ROUNDS in names else _IN_WATCH_MODE) for name in names}
+    return {name: _comment_for(name, _COMMENTS if ROUNDS in names else _WATCH_MODE_COMMENTS) for name in names}
 
 
-def _of_template(name: str, known: dict[str, str]) -> str:
+def _comment_for(name: str, comments: dict[str, str]) -> str:
     for phase in Phase:
         if name.startswith(start := f"{PREFIX}{phase.template}-"):
             return f"The {phase} hook {name.removeprefix(start)}."
         if name.startswith(start := f"{TRY}-{phase.template}-"):
             return f"The trial of the {phase} hook {name.removeprefix(start)}."
-    return known.get(name.rstrip("0123456789").removesuffix("-"), _ADDED)  # numbered templates share one
+    base_name = name.rstrip("0123456789").removesuffix("-")  # `backstop-2` has the comment of `backstop`
+    return comments.get(base_name, _CUSTOM_COMMENT)
 
 
 def is_generated(name: str) -> bool:
     """Return whether some config generates a template of this name."""
-    return _of_template(name, _OF_TEMPLATES) != _ADDED
+    return _comment_for(name, _COMMENTS) != _CUSTOM_COMMENT
 
 
 def legend(manifest: Manifest) -> list[str]:

@@ -18,7 +18,7 @@ def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
     If `of_checks` is false, leave out those of the health checks.
     """
     budgets = site.preconditions.disruption_budgets
-    names = {check.source.secret for _, check in _all(site) if check.source.secret and of_checks}
+    names = {check.source.secret for _, check in _checks_with_namespace(site) if check.source.secret and of_checks}
     reads_every_cluster = site.preconditions.local_volumes or site.preconditions.workloads
     if any(reads_every_cluster or entries_of(site, cluster) for cluster in site.enforced):
         names.add(KUBECONFIGS)
@@ -32,7 +32,7 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     needs `get` on its Namespace, to confirm that the Namespace exists.
     """
     by_namespace: dict[str, list[Rule]] = {}
-    for namespace, check in _all(site):
+    for namespace, check in _checks_with_namespace(site):
         source = check.source
         if not isinstance(source, ObjectCheck) or source.secret:
             continue  # it does not read the management cluster
@@ -47,7 +47,7 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     return {namespace: tuple(dict.fromkeys(needed)) for namespace, needed in by_namespace.items()}
 
 
-def _all(site: Site) -> Iterator[tuple[str, Check]]:
+def _checks_with_namespace(site: Site) -> Iterator[tuple[str, Check]]:
     for cluster in site.enforced:
         for check in checks_of(site, cluster):
             yield cluster.namespace, check

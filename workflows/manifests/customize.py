@@ -1,4 +1,8 @@
-"""Apply the user's `customize` function to the WorkflowTemplate."""
+"""Apply the user's `customize` function to the WorkflowTemplate.
+
+The function gets the generated template as a Hera object, and changes it in place. The result must be a valid
+WorkflowTemplate, and must pass the safety rules in `customize_rules`.
+"""
 
 import warnings
 from typing import cast
@@ -18,7 +22,7 @@ def customized(site: Site, generated: Manifest) -> Manifest:
     if site.customize is None or not site.hook_files.importable:
         return generated
     try:
-        changed = _changed(UserFiles(site.hook_files.folder, site.image.reference), site.customize, generated)
+        changed = _call_customize(UserFiles(site.hook_files.folder, site.image.reference), site.customize, generated)
         keeps_runs = bool(site.backstop) or "submitter" in site.service_accounts
         if unsafe := unsafe_changes(generated, changed, keeps_runs=keeps_runs):
             advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
@@ -29,31 +33,31 @@ def customized(site: Site, generated: Manifest) -> Manifest:
     return ordered
 
 
-def _changed(files: UserFiles, location: str, generated: Manifest) -> Manifest:
-    template = _loaded(generated)
+def _call_customize(files: UserFiles, location: str, generated: Manifest) -> Manifest:
+    template = _to_hera(generated)
     attributes = set(vars(template))
     returned = files.call(location, template)
     if returned is not None and returned is not template:
         raise Unusable(f"it returns {described(returned)}", "change the template that it is given, and return nothing")
     for name in vars(template).keys() - attributes:  # Hera would ignore it
         raise Unusable(f"a WorkflowTemplate has no {name}{did_you_mean(name, attributes)}".rstrip("?"), "correct it")
-    return _validated(template)
+    return _to_valid_manifest(template)
 
 
-def _validated(template: WorkflowTemplate) -> Manifest:
+def _to_valid_manifest(template: WorkflowTemplate) -> Manifest:
     """Return the manifest. Hera validates no assignment, so it is read back to find wrong types and unknown keys."""
     advice = "use the classes of hera.workflows.models"
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # pydantic warns of a plain dict in place of a model, which is fine
             manifest: Manifest = template.to_dict()
-        again: Manifest = _loaded(manifest).to_dict()
+        reloaded: Manifest = _to_hera(manifest).to_dict()
     except Exception as error:
         raise Unusable(f"the template is invalid ({printable(str(error), 400)})", advice) from error
-    for path in differences(manifest, again):
+    for path in differences(manifest, reloaded):
         raise Unusable(f"Argo has no such field or value: {path}", advice)
-    return again  # without the nulls that Hera writes for its own Step
+    return reloaded  # without the nulls that Hera writes for its own Step
 
 
-def _loaded(manifest: Manifest) -> WorkflowTemplate:
+def _to_hera(manifest: Manifest) -> WorkflowTemplate:
     return cast(WorkflowTemplate, WorkflowTemplate.from_dict(manifest))

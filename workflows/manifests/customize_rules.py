@@ -1,4 +1,8 @@
-"""Which changes of a `customize` function keep a run safe. The rules catch mistakes, and are no access control."""
+"""Which changes of a `customize` function keep a run safe. The rules catch mistakes, and are no access control.
+
+Each `_check_*` function compares a part of the generated WorkflowTemplate (`old`) with the same part after `customize`
+(`new`). It yields a phrase for each change that is refused, such as "changes the entrypoint".
+"""
 
 import re
 from collections.abc import Iterator
@@ -29,9 +33,9 @@ _FREE_IN_A_POD = frozenset((
     "priorityClassName", "schedulerName", "securityContext", "tolerations",
 ))  # fmt: skip
 _FREE_IN_A_CONTAINER = frozenset(("imagePullPolicy", "resources", "securityContext"))
-_GROWING = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volumes"))
+_APPENDABLE = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volumes"))
 """The lists that may get further entries. Every field of a step that is in none of these three sets is fixed."""
-_OWN_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
+_RESERVED_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
 """The environment variables that would change a step's parameters, its cluster or its program."""
 _FIXED_IN_A_POD = (
     "serviceAccountName",
@@ -41,21 +45,26 @@ _FIXED_IN_A_POD = (
     "terminationGracePeriodSeconds",
 )
 _REFERENCE = "(templateRef)"
+"""Stands for any `templateRef` among the names of the called templates."""
 
 
 def unsafe_changes(before: Manifest, after: Manifest, *, keeps_runs: bool) -> list[str]:
-    """Return each change that is refused, as the words that follow "it"."""
+    """Return a phrase for each change that is refused.
+
+    `keeps_runs` says that the retention of finished runs must not change, because the backstop or a rollout step looks
+    them up.
+    """
     old = before["spec"]
     new = after.get("spec", {})
-    changes = [*_of_metadata(before["metadata"], after.get("metadata", {})), *_of_spec(old, new)]
+    changes = [*_check_metadata(before["metadata"], after.get("metadata", {})), *_check_spec(old, new)]
     if keeps_runs and new.get("ttlStrategy") != old["ttlStrategy"]:
         changes.append(
             "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
         )
-    return [*changes, *_of_templates(old, new)]
+    return [*changes, *_check_templates(old, new)]
 
 
-def _of_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
+def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
     for key in ("name", "generateName", "namespace"):
         if new.get(key) != old.get(key):
             yield f"changes the template's {key}, by which runs find it"
@@ -63,8 +72,8 @@ def _of_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
         yield "removes a label of the template; add to `labels` instead of replacing them"
 
 
-def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
-    if not _keeps(old["synchronization"]["mutexes"], new.get("synchronization", {}).get("mutexes")):
+def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
+    if not _keeps_entries(old["synchronization"]["mutexes"], new.get("synchronization", {}).get("mutexes")):
         yield "removes or changes the cluster's mutex"
     for event, hook in old["hooks"].items():
         if new.get("hooks", {}).get(event) != hook:
@@ -72,7 +81,7 @@ def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
     for key, description in _FIXED_IN_THE_SPEC.items():
         if new.get(key) != old.get(key):
             yield f"changes {description}"
-    if not _keeps(old["arguments"]["parameters"], new.get("arguments", {}).get("parameters")):
+    if not _keeps_entries(old["arguments"]["parameters"], new.get("arguments", {}).get("parameters")):
         yield "changes a run parameter; set its default under `parameters` in the config file"
     if not old["workflowMetadata"]["labels"].items() <= new.get("workflowMetadata", {}).get("labels", {}).items():
         yield "removes a label by which runs are found (workflowMetadata)"
@@ -80,11 +89,11 @@ def _of_spec(old: Manifest, new: Manifest) -> Iterator[str]:
         before, after = (spec.get("workflowMetadata", {}).get("labelsFrom", {}).get(key) for spec in (old, new))
         if before != after:
             yield f"changes the label {key}, by which runs are found (workflowMetadata.labelsFrom)"
-    yield from _of_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
-    yield from _of_step(old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults")
+    yield from _check_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
+    yield from _check_step(old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults")
 
 
-def _of_templates(old: Manifest, new: Manifest) -> Iterator[str]:
+def _check_templates(old: Manifest, new: Manifest) -> Iterator[str]:
     generated = {template["name"]: template for template in old["templates"]}
     names = [template.get("name", "") for template in new.get("templates", [])]
     for name in generated:
@@ -100,14 +109,14 @@ def _of_templates(old: Manifest, new: Manifest) -> Iterator[str]:
             old_groups = generated[name]["steps"]
             new_groups = template.get("steps", [])
             added += _added_steps(old_groups, new_groups)
-            yield from _of_the_order(old_groups, new_groups)
-            yield from _of_step(generated[name], template | {"steps": old_groups}, f"step {name}")
+            yield from _check_step_order(old_groups, new_groups)
+            yield from _check_step(generated[name], template | {"steps": old_groups}, f"step {name}")
         elif name in generated:
-            yield from _of_step(generated[name], template, f"step {name}")
+            yield from _check_step(generated[name], template, f"step {name}")
         else:
             added.append(template)
-            yield from _of_added_template(name, template)
-    yield from _of_calls(added, generated, names)
+            yield from _check_added_template(name, template)
+    yield from _check_calls(added, generated, names)
 
 
 def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manifest]:
@@ -118,7 +127,7 @@ def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manif
                 yield step
 
 
-def _of_added_template(name: str, template: Manifest) -> Iterator[str]:
+def _check_added_template(name: str, template: Manifest) -> Iterator[str]:
     if captions.is_generated(name):  # a run's result is read from the nodes of such templates
         yield f"adds a template {name}, whose name is reserved"
     runs_a_pod = template.keys() & {"container", "containerSet", "script", "resource"}
@@ -126,9 +135,9 @@ def _of_added_template(name: str, template: Manifest) -> Iterator[str]:
         yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
 
 
-def _of_calls(added: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
+def _check_calls(added: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
     """Allow the added parts to call only added templates."""
-    for name in dict.fromkeys(_called(added)):
+    for name in dict.fromkeys(_called_templates(added)):
         if name == _REFERENCE:  # a run's result is read from its nodes by their templates' names
             yield "uses a templateRef, whose steps could be taken for ours; call it from a hook instead"
         elif name in generated:
@@ -137,7 +146,7 @@ def _of_calls(added: list[Any], generated: dict[str, Manifest], names: list[str]
             yield f"calls a template {name} that it does not add"
 
 
-def _of_the_order(old: list[Any], new: list[Any]) -> Iterator[str]:
+def _check_step_order(old: list[Any], new: list[Any]) -> Iterator[str]:
     """Allow further groups of steps between the generated ones, which stay alone in their groups."""
     changed = [group[0]["name"] for group in old if group not in new]
     generated_names = [group[0]["name"] for group in old]
@@ -150,11 +159,11 @@ def _of_the_order(old: list[Any], new: list[Any]) -> Iterator[str]:
         yield f"adds a step after {generated_names[-1]}, which must be the last so that a terminated run fails"
 
 
-def _called(part: Any) -> Iterator[str]:
+def _called_templates(part: Any) -> Iterator[str]:
     """Yield the names of the templates that the steps, tasks and lifecycle hooks in a part of the manifest call."""
     if isinstance(part, list):
         for element in part:
-            yield from _called(element)
+            yield from _called_templates(element)
     elif isinstance(part, dict):
         for key, value in part.items():
             if key in ("template", "onExit") and isinstance(value, str):
@@ -162,38 +171,38 @@ def _called(part: Any) -> Iterator[str]:
             elif key == "templateRef":
                 yield _REFERENCE
             elif key in ("steps", "dag", "tasks", "inline"):
-                yield from _called(value)
+                yield from _called_templates(value)
             elif key == "hooks":
-                yield from _called(list(value.values()))
+                yield from _called_templates(list(value.values()))
 
 
-def _of_step(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+def _check_step(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
     for key in _changed_keys(old, new):
         if key in ("script", "container") and key in old and key in new:
-            yield from _of_container(old[key], new[key], where)
+            yield from _check_container(old[key], new[key], where)
         elif key == "podSpecPatch" and key not in old:
-            yield from _of_pod_spec_patch(new[key], where)
+            yield from _check_pod_spec_patch(new[key], where)
         elif key not in _FREE_IN_A_POD:
-            yield from _unless_grown(key, old, new, where)
+            yield from _check_only_appended(key, old, new, where)
 
 
-def _of_container(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+def _check_container(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
     for key in _changed_keys(old, new):
         if key not in _FREE_IN_A_CONTAINER:
-            yield from _unless_grown(key, old, new, where)
+            yield from _check_only_appended(key, old, new, where)
     for variable in new.get("env", []):
-        if variable not in old.get("env", []) and _OWN_VARIABLE.match(variable.get("name", "")):
+        if variable not in old.get("env", []) and _RESERVED_VARIABLE.match(variable.get("name", "")):
             yield f"sets {variable['name']} in {where}"
 
 
-def _unless_grown(key: str, old: Manifest, new: Manifest, where: str) -> Iterator[str]:
-    if key not in _GROWING:
+def _check_only_appended(key: str, old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+    if key not in _APPENDABLE:
         yield f"changes `{key}` of {where}"
-    elif not _keeps(old.get(key, []), new.get(key)):
+    elif not _keeps_entries(old.get(key, []), new.get(key)):
         yield f"replaces an entry in `{key}` of {where}; append to that list instead"
 
 
-def _of_pod_spec_patch(text: str, where: str) -> Iterator[str]:
+def _check_pod_spec_patch(text: str, where: str) -> Iterator[str]:
     where = f"the podSpecPatch of {where}"
     try:
         patch = yaml.safe_load(text) or {}
@@ -205,14 +214,14 @@ def _of_pod_spec_patch(text: str, where: str) -> Iterator[str]:
         if key in _FIXED_IN_A_POD or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
             yield f"sets `{key}` in {where}"
     for main in mains:
-        yield from _of_container({"name": main.get("name")}, main, where)
+        yield from _check_container({"name": main.get("name")}, main, where)
 
 
 def _changed_keys(old: Manifest, new: Manifest) -> list[str]:
     return [key for key in {**old, **new} if old.get(key) != new.get(key)]
 
 
-def _keeps(old: list[Any], new: list[Any] | None) -> bool:
+def _keeps_entries(old: list[Any], new: list[Any] | None) -> bool:
     """Return whether every entry is still there, unchanged, and has no namesake that could override it."""
     new = new or []
     names = [entry.get("name") for entry in old]

@@ -1,7 +1,9 @@
 """The Argo templates that end a run: the step `not-terminated`, the `afterRollout` hooks, and the report.
 
-The hooks are not part of the Workflow's exit handler. Its message becomes the run's, and that of a Steps template is
-always "child failed". They are the exit handler of a step instead, which Argo also runs after `argo stop`.
+The hooks must also run after a failure or `argo stop`, so the Workflow's exit handler would be their natural place. But
+the exit handler's message becomes the message of the run, and a handler with several steps always fails with "child
+failed", which hides the cause. The Workflow's exit handler is therefore the single pod `report`. The hooks are the exit
+handler of an empty step, `ended`, which Argo also runs after `argo stop`.
 """
 
 from hera.workflows import models
@@ -17,7 +19,7 @@ from workflows.site import Site
 FINISH = "finish"
 """The name of the template that runs the `afterRollout` hooks."""
 CUT_SHORT = "cut-short"
-"""The name of the lifecycle hook that runs them if the entrypoint has not, and of its template."""
+"""The name of the lifecycle hook, and of its template, that runs `finish` if the entrypoint ends early."""
 
 
 def last_step(site: Site) -> Suspend | Steps:
@@ -30,12 +32,12 @@ def last_step(site: Site) -> Suspend | Steps:
     if not site.hooks_in(Phase.AFTER_ROLLOUT):
         return not_terminated
     ended = Suspend(name="ended", duration="0s")
-    afterwards = {"exit": models.LifecycleHook(template=_finish(site).name)}
+    exit_hook = {"exit": models.LifecycleHook(template=_finish(site).name)}
     with Steps(name=CUT_SHORT):
-        Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
+        Step(name="ended", template=ended, hooks=exit_hook, continue_on=TOLERATED)
     with Steps(name=ENDING) as ending:
         Step(name=NOT_TERMINATED, template=not_terminated)
-        Step(name="ended", template=ended, hooks=afterwards, continue_on=TOLERATED)
+        Step(name="ended", template=ended, hooks=exit_hook, continue_on=TOLERATED)
         Step(name=HOOKS_ENDED, template=not_terminated)
     return ending
 
@@ -61,6 +63,7 @@ def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
 
 
 def _finish(site: Site) -> Steps:
+    """Return the template in which `conclude` names the `afterRollout` hooks that are due, and Argo runs them."""
     conclude = step(site, CONCLUDE, output(CALL, ""), tells=False)
     call = output_of(CONCLUDE, CALL)
     with Steps(name=FINISH) as finish:  # without a title: Argo knows an exit handler by its display name

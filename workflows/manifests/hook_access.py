@@ -1,4 +1,8 @@
-"""Give a hook with `workloadRules` its kubeconfig."""
+"""Give a hook with `workloadRules` its kubeconfig.
+
+`workloadRules` lists what a hook may do in the workload cluster. `connect` creates an account with those rights, and
+stores its kubeconfig in the hook's Secret under the key NAMESPACE.CLUSTER. This module mounts that key.
+"""
 
 from guards.shared.hooks import Phase
 from workflows.manifests.hook_source import Unusable
@@ -23,15 +27,17 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
     if not hook.workload_rules:
         return template
     source = {"secretName": secret_of(phase, hook), "items": [{"key": _KEY, "path": "kubeconfig"}]}
-    changed: Manifest = {kind: _mounted(template[kind]) for kind in ("script", "container") if kind in template}
+    changed: Manifest = {
+        kind: _mount_kubeconfig(template[kind]) for kind in ("script", "container") if kind in template
+    }
     if group := template.get("containerSet"):
-        changed["containerSet"] = group | {"containers": list(map(_mounted, group["containers"]))}
+        changed["containerSet"] = group | {"containers": list(map(_mount_kubeconfig, group["containers"]))}
     if not changed:
         raise Unusable("it has workloadRules, but no container of its own", "use a Script, Container or ContainerSet")
     return template | changed | {"volumes": [*template.get("volumes", []), {"name": VOLUME, "secret": source}]}
 
 
-def _mounted(container: Manifest) -> Manifest:
+def _mount_kubeconfig(container: Manifest) -> Manifest:
     env = container.get("env", [])
     if any(variable["name"] == "KUBECONFIG" for variable in env):
         raise Unusable("it sets KUBECONFIG, which workloadRules provides", "remove one of them")

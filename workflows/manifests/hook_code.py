@@ -1,4 +1,13 @@
-"""Build the Argo template of a `python` hook."""
+"""Build the Argo template of a `python` hook.
+
+The hook names either a function with Hera's `@script()` decorator, or a complete Hera template such as a Container. A
+complete template is exported as it is. A function is copied into a standalone program (see `hook_source`), which
+becomes the source of an inline script.
+
+Hera has a second way to run a function, its *runner*, which imports the user's file in the pod. Hooks never use it,
+because the image would need both Hera and that file. A function that was written for the runner is converted to an
+inline script, or rejected if it depends on a feature of the runner.
+"""
 
 import inspect
 import re
@@ -19,7 +28,7 @@ from workflows.manifests.user_code import UserFiles
 from workflows.site.hooks import Hook
 
 _NO_RUNNER = "a hook does not use Hera's runner, which needs Hera and the hook's file in the image"
-_AS_DOCUMENTED = re.compile(r"/guards:\d+\.\d+\.\d+(@|$)")
+_STANDARD_STEP_IMAGE = re.compile(r"/guards:\d+\.\d+\.\d+(@|$)")
 """The step image under the name and tag that the installation guide gives it."""
 
 
@@ -40,34 +49,50 @@ class Loader:
         The second value is None if the hook is not a Python function.
         """
         from_file = isinstance(hook.python, str)
-        definition = _unwrapped(self._files.attribute(hook.python) if from_file else hook.python)
+        definition = _unwrap_script(self._files.attribute(hook.python) if from_file else hook.python)
         if not (isinstance(definition, Script) and callable(definition.source)):
-            return self._importable(_built(definition), names_image=False), None
+            template = _build_manifest(definition)
+            self._require_imports(template, has_explicit_image=False)
+            return template, None
         function = definition.source
-        script = copy(definition)
-        is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
-        try:
-            _require_plain_signature(function)
-            script.source = program(function, hook.with_, hook.values)
-        except Unusable as error:
-            if is_for_runner:
-                raise Unusable(f"{_NO_RUNNER}; {error.cause}", error.advice) from error
-            raise
-        if is_for_runner:
-            script.args = None
-        script.constructor = InlineScriptConstructor()
+        script = _as_inline_script(definition, function, hook)
+        # A file is imported with our image as Hera's default. A function that was passed through the Python API was
+        # decorated earlier, so it has the default of the calling program.
         if not from_file and _has_default_image(definition):
             script.image = self._image
-        return self._importable(_built(script), names_image=_names_image(definition)), function
+        template = _build_manifest(script)
+        self._require_imports(template, has_explicit_image=_decorator_sets_image(definition))
+        return template, function
 
-    def _importable(self, template: Manifest, *, names_image: bool) -> Manifest:
-        """Return the template. An author who names the step image, or has renamed it, may have added packages to it."""
-        is_default = template.get("script", {}).get("image") == self._image and not names_image
-        require_importable(template, in_step_image=is_default and bool(_AS_DOCUMENTED.search(self._image)))
-        return template
+    def _require_imports(self, template: Manifest, *, has_explicit_image: bool) -> None:
+        """Raise Unusable if the template's script is certain to fail on an import.
+
+        Only the modules of the standard step image are known. If the hook's author has set an image in the decorator
+        (`has_explicit_image`), or the step image has an unusual name or tag, it may have further packages.
+        """
+        uses_default_image = template.get("script", {}).get("image") == self._image and not has_explicit_image
+        in_step_image = uses_default_image and bool(_STANDARD_STEP_IMAGE.search(self._image))
+        require_importable(template, in_step_image=in_step_image)
 
 
-def _unwrapped(definition: Any) -> Any:
+def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Hook) -> Script:
+    """Return a copy of a Script whose source is a standalone program that calls the function. Raises Unusable."""
+    script = copy(definition)
+    is_for_runner = isinstance(script.constructor, RunnerScriptConstructor)
+    try:
+        _require_plain_signature(function)
+        script.source = program(function, hook.with_, hook.values)
+    except Unusable as error:
+        if is_for_runner:
+            raise Unusable(f"{_NO_RUNNER}; {error.cause}", error.advice) from error
+        raise
+    if is_for_runner:
+        script.args = None  # Hera has set them to start its runner
+    script.constructor = InlineScriptConstructor()
+    return script
+
+
+def _unwrap_script(definition: Any) -> Any:
     """Return the Hera Script object behind a function that is decorated with `@script`.
 
     Hera does not expose that object, so it is taken from the function's closure.
@@ -84,8 +109,8 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
     """Raise Unusable for an annotation that only Hera's runner would act on, and that would silently do nothing."""
     advice = "use plain `str` parameters that are named after the run's values, and return the result"
     function = inspect.unwrap(function)
-    for name, written in inspect.get_annotations(function).items():
-        annotation = evaluated(written, function.__globals__)
+    for name, raw_annotation in inspect.get_annotations(function).items():
+        annotation = evaluated(raw_annotation, function.__globals__)
         subject = "its return value" if name == "return" else f"its parameter {name}"
         if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
             raise Unusable(f"{subject} is a Hera Input or Output", advice)
@@ -105,18 +130,25 @@ def _has_default_image(script: Script) -> bool:
     Hera fills in the default, so `script.image` alone cannot show this. The decorator's source code is therefore
     searched for `image=` too.
     """
-    return script.image in (global_config.image, type(global_config)().image) and not _names_image(script)
+    return script.image in (global_config.image, type(global_config)().image) and not _decorator_sets_image(script)
 
 
-def _names_image(script: Script) -> bool:
+def _decorator_sets_image(script: Script) -> bool:
+    """Return whether `image=` occurs in the source code above the function's `def`."""
     assert callable(script.source)
     return "image=" in inspect.getsource(script.source).partition(f"def {script.source.__name__}")[0]
 
 
-def _built(definition: Any) -> Manifest:
-    if inspect.isclass(definition) or not (
-        isinstance(definition, models.Template) or hasattr(definition, "_build_template")
-    ):
+def _is_hera_template(definition: Any) -> bool:
+    if inspect.isclass(definition):
+        return False
+    # Hera has no public method that builds a single template.
+    return isinstance(definition, models.Template) or hasattr(definition, "_build_template")
+
+
+def _build_manifest(definition: Any) -> Manifest:
+    """Return the manifest of a Hera template. Raise Unusable if the object is no template, or cannot be a hook."""
+    if not _is_hera_template(definition):
         advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
         raise Unusable(f"it is of type {type(definition).__name__}, not a Hera template", advice)
     if hasattr(definition, "_build_persistent_volume_claims") and definition._build_persistent_volume_claims():

@@ -1,4 +1,9 @@
-"""Find the modules that a hook's program imports, or forgets to, without running it."""
+"""Find the modules that a hook's program imports, or forgets to, without running it.
+
+A missing module would fail the hook in the middle of a rollout, so `export` looks for it in the syntax tree. Each
+import gets a `Need` from its place in the code: an import in a branch is needed only sometimes, and an import under
+`try ... except ImportError: pass` is optional. Only a certain failure stops the export.
+"""
 
 import ast
 import builtins
@@ -14,7 +19,7 @@ from workflows.manifests.metadata import Manifest
 
 OWN_IMAGE = "name an image that has it with @script(image=...)"
 DEFINE = "add the import inside the function, or correct the name"
-_CATCH = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
+_IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
 _LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 _BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.Lambda, *_LOOPS)
 _CHANGES_PATH = re.compile(r"sys\.(path|modules|meta_path)\b|from sys import .*\bpath\b|addsitedir|\bpip3?\b")
@@ -54,7 +59,9 @@ def imports_of(template: Manifest) -> list[Import]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
     if (program := program_of(template)) is None:
         return []
-    needs = _needs(program, Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS, _modules)
+    needs = _collect_needs(
+        program, Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS, _imported_modules
+    )
     return [Import(module, need) for module, need in needs.items()]
 
 
@@ -67,23 +74,26 @@ def undefined_names(template: Manifest) -> dict[str, Need]:
     if "{{" in source or _MAKES_NAMES.search(source):
         return {}  # names can come into being that the syntax does not show
     try:
-        used = list(_globals(symtable.symtable(source, "<hook>", "exec")))
+        symbols = list(_global_symbols(symtable.symtable(source, "<hook>", "exec")))
     except SyntaxError:
         return {}
-    defined = {symbol.get_name() for symbol in used if symbol.is_assigned() or symbol.is_imported()} | set(
-        dir(builtins)
-    )
-    lacking = {symbol.get_name() for symbol in used if not symbol.get_name().startswith("__")} - defined
-    user_code = ast.Module(
-        [statement for statement in program.body if getattr(statement, "name", "") != "_run_hook"], []
-    )
-    return _needs(
-        user_code, Need.ALWAYS, lambda node: list(_names(node) & lacking) if isinstance(node, ast.Name) else []
-    )
+    defined = {symbol.get_name() for symbol in symbols if symbol.is_assigned() or symbol.is_imported()}
+    defined.update(dir(builtins))
+    undefined = {symbol.get_name() for symbol in symbols if not symbol.get_name().startswith("__")} - defined
+
+    def find_undefined(node: ast.AST) -> list[str]:
+        return [node.id] if isinstance(node, ast.Name) and node.id in undefined else []
+
+    # `_run_hook` is the wrapper that `hook_source` appends to the user's function.
+    user_code = [statement for statement in program.body if getattr(statement, "name", "") != "_run_hook"]
+    return _collect_needs(ast.Module(user_code, []), Need.ALWAYS, find_undefined)
 
 
 def require_importable(template: Manifest, *, in_step_image: bool) -> None:
-    """Raise Unusable if a template's script is certain to fail on an import."""
+    """Raise Unusable if a template's script is certain to fail on an import.
+
+    `in_step_image` says that the script runs in the standard step image, whose modules are known.
+    """
     needed = [imported.module for imported in imports_of(template) if imported.need is Need.ALWAYS]
     if relative := [module for module in needed if module.startswith(".")]:
         raise Unusable(
@@ -92,9 +102,9 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
         )
     if undefined := [name for name, need in undefined_names(template).items() if need is Need.ALWAYS]:
         raise Unusable(f"it uses {', '.join(undefined)} without importing or defining it", DEFINE)
-    if in_step_image and (lacking := [module for module in needed if not step_image.may_have(module)]):
+    if in_step_image and (missing := [module for module in needed if not step_image.may_have(module)]):
         raise Unusable(
-            f"it imports {', '.join(lacking)}, which the step image lacks; no file beside the hook is exported either",
+            f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
             f"{OWN_IMAGE}, or move the code into the function",
         )
 
@@ -105,22 +115,26 @@ def _adds_modules(template: Manifest, program: ast.Module) -> bool:
     return bool(_CHANGES_PATH.search(ast.unparse(program)) or _SETS_PATH.search(str(settings)))
 
 
-def _globals(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
+def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
     yield from (symbol for symbol in scope.get_symbols() if symbol.is_global())
     for child in scope.get_children():
-        yield from _globals(child)
+        yield from _global_symbols(child)
 
 
-def _needs(node: ast.AST, need: Need, find: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
-    """Return how much the code depends on each name that `find` sees in it."""
+def _collect_needs(node: ast.AST, need: Need, find: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
+    """Return how much the code depends on each name that `find` sees in it.
+
+    `need` is the need of `node` itself, which nothing inside it can exceed. A name that occurs several times gets its
+    highest need.
+    """
     needs = dict.fromkeys(find(node), need)
     for child in ast.iter_child_nodes(node):
-        for name, child_need in _needs(child, min(need, _need(node, child)), find).items():
+        for name, child_need in _collect_needs(child, min(need, _need_of_child(node, child)), find).items():
             needs[name] = max(child_need, needs.get(name, child_need))
     return needs
 
 
-def _modules(node: ast.AST) -> list[str]:
+def _imported_modules(node: ast.AST) -> list[str]:
     match node:
         case ast.Import(names):
             return [alias.name for alias in names]
@@ -136,15 +150,17 @@ def _modules(node: ast.AST) -> list[str]:
     return []
 
 
-def _need(parent: ast.AST, child: ast.AST) -> Need:
+def _need_of_child(parent: ast.AST, child: ast.AST) -> Need:
     """Return how much the code of `parent` depends on an import in `child`."""
     match parent:
         case ast.If(test, body) if child in body and re.search(r"TYPE_CHECKING|find_spec", ast.unparse(test)):
             return Need.OPTIONAL
         case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
-            catching = [handler for handler in handlers if not handler.type or _names(handler.type) & _CATCH]
-            return _despite(catching[0]) if catching else Need.ALWAYS
-        case ast.With(items) if any("suppress" in _names(item) and _names(item) & _CATCH for item in items):
+            catching = [handler for handler in handlers if not handler.type or _names_in(handler.type) & _IMPORT_ERRORS]
+            return _need_if_caught(catching[0]) if catching else Need.ALWAYS
+        case ast.With(items) if any(
+            "suppress" in _names_in(item) and _names_in(item) & _IMPORT_ERRORS for item in items
+        ):
             return Need.OPTIONAL
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
         return Need.ALWAYS if _calls_directly(parent, child.name) else Need.SOMETIMES
@@ -156,24 +172,24 @@ def _calls_directly(block: ast.AST, function_name: str) -> bool:
     for statement in ast.iter_child_nodes(block):
         if not isinstance(statement, ast.Expr | ast.Assign | ast.Return):
             continue
-        if isinstance(statement.value, ast.Call) and function_name in _called(statement.value):
+        if isinstance(statement.value, ast.Call) and function_name in _called_functions(statement.value):
             return True
     return False
 
 
-def _called(call: ast.Call) -> set[str]:
+def _called_functions(call: ast.Call) -> set[str]:
     """Return the function that a call certainly runs. A generated program passes the hook to `_run_hook`."""
     name = ast.unparse(call.func)
-    return _names(call) if name == "_run_hook" else {name}
+    return _names_in(call) if name == "_run_hook" else {name}
 
 
-def _despite(handler: ast.ExceptHandler) -> Need:
+def _need_if_caught(handler: ast.ExceptHandler) -> Need:
     """Return the need for an import whose failure is caught: a handler may itself end the hook."""
-    ends = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names(handler)
+    ends = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names_in(handler)
     return Need.SOMETIMES if ends else Need.OPTIONAL
 
 
-def _names(node: ast.AST) -> set[str]:
+def _names_in(node: ast.AST) -> set[str]:
     names = set()
     for descendant in ast.walk(node):
         if isinstance(descendant, ast.Name):

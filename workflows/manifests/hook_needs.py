@@ -11,6 +11,8 @@ from workflows.manifests.hook_access import VOLUME
 
 @dataclass(frozen=True, slots=True)
 class Need:
+    """A PersistentVolumeClaim or a Secret that must exist. `key` is empty unless a specific key is required."""
+
     kind: Kind
     name: str
     key: str = ""
@@ -18,9 +20,9 @@ class Need:
 
 def needs_of(template: Object) -> list[Need]:
     """Return what an Argo template's pod requires, except for names that only a run can fill in."""
-    needs = list(_of_volumes(template))
+    needs = list(_volume_needs(template))
     for container in containers_of(template):
-        needs += _of_environment(container)
+        needs += _environment_needs(container)
     known = (Need(need.kind, need.name, "" if "{{" in need.key else need.key) for need in needs)
     return [need for need in dict.fromkeys(known) if need.name and "{{" not in need.name]
 
@@ -32,22 +34,22 @@ def containers_of(template: Object) -> Iterator[Object]:
         yield from items(template, *path)
 
 
-def _of_volumes(template: Object) -> Iterator[Need]:
+def _volume_needs(template: Object) -> Iterator[Need]:
     for volume in items(template, "volumes"):
-        if text(volume, "name") != VOLUME:  # the check `connection` covers it
+        if text(volume, "name") != VOLUME:  # `doctor` checks the hook's kubeconfig under `connection`
             yield Need(CLAIM, text(volume, "persistentVolumeClaim", "claimName"))
             for source in (volume, *items(volume, "projected", "sources")):
-                yield from _of_secret(mapping(source, "secret"))
+                yield from _secret_needs(mapping(source, "secret"))
 
 
-def _of_environment(container: Object) -> Iterator[Need]:
+def _environment_needs(container: Object) -> Iterator[Need]:
     for variable in items(container, "env"):
-        yield from _of_secret(mapping(variable, "valueFrom", "secretKeyRef"))
+        yield from _secret_needs(mapping(variable, "valueFrom", "secretKeyRef"))
     for source in items(container, "envFrom"):
-        yield from _of_secret(mapping(source, "secretRef"))
+        yield from _secret_needs(mapping(source, "secretRef"))
 
 
-def _of_secret(source: Object) -> Iterator[Need]:
+def _secret_needs(source: Object) -> Iterator[Need]:
     if not flag(source, "optional"):
         name = text(source, "secretName") or text(source, "name")
         yield from (Need(SECRET, name, text(selection, "key")) for selection in items(source, "items") or [source])

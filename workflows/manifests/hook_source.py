@@ -46,7 +46,7 @@ _REWRITTEN = re.compile(r"\{\{|\$\$")
 
 Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`.
 """
-_TYPO = 0.86
+_TYPO_SIMILARITY = 0.86
 """The string similarity above which a hook's parameter name is reported as a misspelt built-in input.
 
 The value catches `prepard` (for `prepared`), but allows names such as `rook_namespace` and `mode`.
@@ -76,7 +76,7 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str], va
             hint = did_you_mean(key, unset).rstrip("?")
             raise Unusable(f"it has no parameter {key}{hint}", "correct or remove the key in `with`")
     for name in unset:
-        hint = did_you_mean(name, (value for value in VALUES if value not in parameters), _TYPO).rstrip("?")
+        hint = did_you_mean(name, (value for value in VALUES if value not in parameters), _TYPO_SIMILARITY).rstrip("?")
         if parameters[name]:
             raise Unusable(
                 f"its parameter {name} is not a value of the run, is not in `with`, and has no default{hint}",
@@ -90,9 +90,13 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str], va
 
 
 def program(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str] = VALUES) -> str:
-    """Return a Python program that calls the function and prints what it returns. Raises Unusable."""
+    """Return a Python program that calls the function and prints what it returns. Raises Unusable.
+
+    `constants` is the hook's `with` mapping, which is written into the program. `values` names what a run passes to the
+    hook, such as `machine` and `pool`.
+    """
     function = inspect.unwrap(function)
-    text, node = _definition(function)
+    text, node = _read_definition(function)
     if outside := sorted(_outside_names(function, compile(_HEAD + text, "<hook>", "exec")) - {node.name}):
         raise Unusable(
             f"it uses {', '.join(outside)} from outside the function, but only the function is exported",
@@ -100,16 +104,17 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
             "A module that the step image lacks also needs @script(image=...)",
         )
     lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants, values))
-    run = _RUN.format(
+    epilogue = _RUN.format(
         variable=VARIABLE,
         redirect=_REDIRECT if returned(node) else "",
         arguments=lines and f"{lines}\n    ",
         name=node.name,
     )
-    return _escaped(_HEAD + text + run)
+    return _escape_source(_HEAD + text + epilogue)
 
 
 def accepts(function: Callable[..., Any], name: str) -> bool:
+    """Return whether the function takes this keyword argument, by name or through `**kwargs`."""
     parameters = inspect.signature(function).parameters
     return name in parameters or any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
 
@@ -121,13 +126,14 @@ def parameters_of(function: Callable[..., Any]) -> dict[str, bool]:
     return {parameter.name: parameter.default is parameter.empty for parameter in named}
 
 
-def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
+def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
     """Return the hook function's source code without its decorator, and its syntax tree.
 
     The source is copied from the file, so its comments and formatting are kept.
     """
     try:
         lines, _ = inspect.getsourcelines(function)
+        # A nested function is indented, so it can be parsed only inside a block.
         wrapper = ["if True:\n"] if lines[0][0].isspace() else []
         outer = ast.parse("".join(wrapper + lines)).body[0]
     except (OSError, TypeError, SyntaxError) as error:
@@ -142,19 +148,21 @@ def _definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef]:
         return text, node
     node.decorator_list = []
     dedented = textwrap.dedent(text)  # may change a multi-line string
-    return (dedented if _means(dedented, ast.dump(ast.Module([node], []))) else wrapper[0] + text), node
+    return (dedented if _parses_to(dedented, ast.dump(ast.Module([node], []))) else wrapper[0] + text), node
 
 
 def _outside_names(function: Callable[..., Any], code: CodeType) -> set[str]:
-    known = {*function.__globals__, *function.__code__.co_freevars} - {"__name__"}
-    steps = list(dis.get_instructions(code))
-    used = {step.argval for step in steps if step.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-    used -= {step.argval for step in steps if step.opname == "STORE_NAME"}
-    inner = (_outside_names(function, constant) for constant in code.co_consts if isinstance(constant, CodeType))
-    return (used & known).union(*inner)
+    """Return the names that the compiled code takes from the function's module or from an enclosing function."""
+    outer_names = {*function.__globals__, *function.__code__.co_freevars} - {"__name__"}
+    instructions = list(dis.get_instructions(code))
+    used = {instruction.argval for instruction in instructions if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
+    used -= {instruction.argval for instruction in instructions if instruction.opname == "STORE_NAME"}
+    nested = (_outside_names(function, constant) for constant in code.co_consts if isinstance(constant, CodeType))
+    return (used & outer_names).union(*nested)
 
 
 def _arguments(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> Iterator[str]:
+    """Yield the source text of each keyword argument with which the program calls the function. Raises Unusable."""
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
@@ -167,7 +175,7 @@ def _arguments(function: Callable[..., Any], constants: Mapping[str, str], value
                 "annotate it as str, and convert it inside the function",
             )
     yield from (f'{name}=values["{name}"]' for name in VALUES if accepts(function, name))
-    if DRY_RUN in values:  # a run's call does not have it
+    if DRY_RUN in values:  # only a drill passes this value
         yield f'{DRY_RUN}=values.get("{DRY_RUN}", "")'
     for name, text in constants.items():
         if accepts(function, name):
@@ -203,7 +211,7 @@ def returned(node: ast.AST) -> list[ast.expr]:
     return values
 
 
-def _escaped(source: str) -> str:
+def _escape_source(source: str) -> str:
     """Rewrite each `{{` and `$$` in Python source, because Argo and Kubernetes would alter them.
 
     Several other spellings are tried, such as `{ {` or an escape sequence. The first that leaves the syntax tree
@@ -214,7 +222,7 @@ def _escaped(source: str) -> str:
         before = source[: match.start()]
         after = source[match.end() :]
         candidates = (before + spelling + after for spelling in _spellings(match[0][0]))
-        respelled = next((candidate for candidate in candidates if _means(candidate, tree)), None)
+        respelled = next((candidate for candidate in candidates if _parses_to(candidate, tree)), None)
         if respelled is None:
             line = source.splitlines()[source.count("\n", 0, match.start())].strip()
             raise Unusable(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
@@ -223,6 +231,7 @@ def _escaped(source: str) -> str:
 
 
 def _spellings(char: str) -> Iterator[str]:
+    """Yield other ways to write a doubled character in Python source. Which one is right depends on where it is."""
     escape = f"\\x{ord(char):02x}"
     yield f"{char} {char}"  # code or a comment
     yield char + escape  # a string
@@ -232,7 +241,7 @@ def _spellings(char: str) -> Iterator[str]:
         yield f'{quote} "{char}" rf{quote}'
 
 
-def _means(source: str, tree: str) -> bool:
+def _parses_to(source: str, tree: str) -> bool:
     with suppress(SyntaxError):
         return ast.dump(ast.parse(source)) == tree
     return False

@@ -18,8 +18,8 @@ _EXPANDED = re.compile(r"\{\{.*?\}\}|\$\(\w+\)|\$\$", re.DOTALL)
 
 def require_declared(hook: Hook, template: Manifest) -> None:
     """Raise Unusable if a tag names an input that is not there. Argo would reject every run of every cluster."""
-    declared = _declared(template)
-    for name in _pasted_inputs(json.dumps(template)):
+    declared = _declared_inputs(template)
+    for name in _referenced_inputs(json.dumps(template)):
         if name in declared:
             continue
         if name in hook.values:
@@ -31,7 +31,7 @@ def require_declared(hook: Hook, template: Manifest) -> None:
         hint = "" if name in hook.values else did_you_mean(name, [*declared, *hook.values]).rstrip("?")
         raise Unusable(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
     for key, text in _arguments(hook, template):
-        if name := next((used for used in _pasted_inputs(text) if used != CALL), ""):
+        if name := next((used for used in _referenced_inputs(text) if used != CALL), ""):
             cause = f"`with.{key}` uses {{{{inputs.parameters.{name}}}}}, but `with` cannot refer to an input"
             raise Unusable(cause, "use that tag in the hook's own command or template instead")
 
@@ -49,20 +49,21 @@ def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
         if not tag.startswith("=") or "??" in tag:
             continue  # it is no expression, or it has a fallback
         for name in re.findall(r"inputs\.parameters\.(\w+)", tag):
-            if name not in _declared(template):
+            if name not in _declared_inputs(template):
                 problem = f"an expression uses inputs.parameters.{name}, but it has no such input"
                 yield f"{problem}. Next: correct or declare it"
 
 
-def _declared(template: Manifest) -> list[str]:
+def _declared_inputs(template: Manifest) -> list[str]:
     return [parameter["name"] for parameter in items(template, "inputs", "parameters")]
 
 
 def _arguments(hook: Hook, template: Manifest) -> list[tuple[str, str]]:
     """Return the entries of `with` that pass through Argo. A function gets the others in its program."""
-    return [(key, text) for key, text in hook.with_.items() if key in _declared(template)]
+    return [(key, text) for key, text in hook.with_.items() if key in _declared_inputs(template)]
 
 
-def _pasted_inputs(text: str) -> list[str]:
+def _referenced_inputs(text: str) -> list[str]:
+    """Return the NAME of each `{{inputs.parameters.NAME}}` in a text."""
     matches = map(_INPUT.fullmatch, _TAG.findall(text))
     return [match[1] for match in matches if match]

@@ -2,8 +2,8 @@
 
 from guards.shared.hooks import VALUES, Phase
 
-_OF_THE_RUN = {"cluster": "homelab", "namespace": "default", "run": "capi-rollout-homelab-x7k2p"}
-_OF_A_MACHINE = _OF_THE_RUN | {
+_RUN_VALUES = {"cluster": "homelab", "namespace": "default", "run": "capi-rollout-homelab-x7k2p"}
+_MACHINE_VALUES = _RUN_VALUES | {
     "pool": "homelab-workers",
     "machine": "homelab-workers-old",
     "node": "worker-1",
@@ -12,11 +12,11 @@ _OF_A_MACHINE = _OF_THE_RUN | {
     "new_version": "v1.36.1",
 }
 SAMPLES = {
-    Phase.BEFORE_ROLLOUT: _OF_A_MACHINE,  # the first machine
-    Phase.BEFORE_MACHINE: _OF_A_MACHINE,
-    Phase.AFTER_MACHINE: _OF_A_MACHINE
+    Phase.BEFORE_ROLLOUT: _MACHINE_VALUES,  # the first machine
+    Phase.BEFORE_MACHINE: _MACHINE_VALUES,
+    Phase.AFTER_MACHINE: _MACHINE_VALUES
     | {"successor": "homelab-workers-new", "successor_node": "worker-1", "prepared": ""},
-    Phase.AFTER_ROLLOUT: _OF_THE_RUN | {"outcome": "succeeded"},
+    Phase.AFTER_ROLLOUT: _RUN_VALUES | {"outcome": "succeeded"},
 }
 """The values that a run gives to the hooks of each phase. All others are empty there."""
 

@@ -1,4 +1,13 @@
-"""The templates of the user's hooks: a Steps template for each phase, and one template for each hook."""
+"""The templates of the user's hooks: a Steps template for each phase, and one template for each hook.
+
+One WorkflowTemplate serves all clusters, so a phase's template has a step for every hook of that phase in the config
+file. During a run, its input `call` selects the hooks that are due and gives each its values. The call is JSON, encoded
+as base64:
+
+    {"drain-storage": {"cluster": "homelab", "machine": "homelab-workers-old", ...}}
+
+Argo skips the step of each hook that the call does not name.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator
@@ -32,7 +41,7 @@ The values are encoded as base64, so that Argo and Kubernetes do not substitute 
 
 CALLS = f"fromJSON(inputs.parameters.{CALL} == '' ? '{{}}' : fromBase64(inputs.parameters.{CALL}))"
 """Argo expression that decodes the input parameter listing the hooks to run and their values."""
-_OF_TRIALS = re.compile(rf"{TRY}-|({TRY}|{TRIALS}|{VERDICT})$")
+_TRIAL_TEMPLATE_NAME = re.compile(rf"{TRY}-|({TRY}|{TRIALS}|{VERDICT})$")
 _POD_KINDS = ("script", "container", "containerSet", "resource", "data")
 
 
@@ -48,14 +57,14 @@ def templates(site: Site) -> list[Manifest]:
     manifests = []
     for phase in Phase:
         if hooks := site.hooks_in(phase):
-            of_hooks = [_template(site, phase, hook, loader) for hook in hooks]
-            manifests += [_phase(phase, zip(hooks, of_hooks, strict=True)), *of_hooks]
+            hook_templates = [_hook_template(site, phase, hook, loader) for hook in hooks]
+            manifests += [_phase_template(phase, zip(hooks, hook_templates, strict=True)), *hook_templates]
     return [names_first(manifest) for manifest in manifests]
 
 
 def template_of(site: Site, phase: Phase, hook: Hook) -> Manifest:
     """Return the template of one hook. This imports its file. Raises SiteError."""
-    return _template(site, phase, hook, Loader(site.hook_files.folder, site.image.reference))
+    return _hook_template(site, phase, hook, Loader(site.hook_files.folder, site.image.reference))
 
 
 def workflow_fields(site: Site) -> Manifest:
@@ -78,17 +87,17 @@ def without_code(site: Site, template: Manifest) -> Manifest:
     """
     python_hooks: set[str] = set()
     for phase in Phase:
-        python_hooks.update(_name(phase, hook) for hook in site.hooks_in(phase) if hook.python is not None)
+        python_hooks.update(_template_name(phase, hook) for hook in site.hooks_in(phase) if hook.python is not None)
     kept = []
     for inner in template["spec"].get("templates", []):
-        if not (python_hooks and _OF_TRIALS.match(inner.get("name", ""))):
-            kept.append(_emptied(inner, python_hooks))
+        if not (python_hooks and _TRIAL_TEMPLATE_NAME.match(inner.get("name", ""))):
+            kept.append(_strip_hooks(inner, python_hooks))
     kept.sort(key=lambda inner: inner.get("name", ""))
     return template | {"spec": template["spec"] | {"templates": kept}}
 
 
-def _emptied(template: Manifest, hook_names: Collection[str]) -> Manifest:
-    """Return only the name of one of these hooks, and any other template without its arguments for them."""
+def _strip_hooks(template: Manifest, hook_names: Collection[str]) -> Manifest:
+    """Reduce the template of a listed hook to its name. In other templates, drop the arguments for those hooks."""
     if template.get("name") in hook_names:
         return {"name": template["name"]}
     if "steps" not in template:
@@ -99,15 +108,15 @@ def _emptied(template: Manifest, hook_names: Collection[str]) -> Manifest:
     return template | {"steps": groups}
 
 
-def _name(phase: Phase, hook: Hook) -> str:
+def _template_name(phase: Phase, hook: Hook) -> str:
     return phase.template_of(hook.name)
 
 
-def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
+def _phase_template(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
     steps = [step_of(hook, template, hook.name) for hook, template in hooks]
     if phase is Phase.AFTER_ROLLOUT:
         steps = [step | {"continueOn": {"failed": True, "error": True}} for step in steps]
-    results = [_result(step["name"], step["name"]) for step in steps]
+    results = [_result_output(step["name"], step["name"]) for step in steps]
     return {
         "name": phase.template,
         "inputs": _inputs([CALL]),
@@ -118,23 +127,23 @@ def _phase(phase: Phase, hooks: Iterable[tuple[Hook, Manifest]]) -> Manifest:
 
 
 def step_of(hook: Hook, template: Manifest, key: str, values: str = "") -> Manifest:
-    """Return the Argo step that calls a hook if the call has `key`. `values` is an expression to use instead of its.
+    """Return the Argo step that runs a hook if the call has an entry named `key`.
 
-    Its arguments must be valid even if the hook is skipped, because Argo substitutes them before it evaluates the
-    step's `when` condition.
+    The hook gets the values of that entry, unless `values` gives another Argo expression for them. The arguments must
+    be valid even if the hook is skipped, because Argo substitutes them before it evaluates `when`.
     """
     source = values or f"{CALLS}['{key}']"
-    known = {name: f"{{{{={source}?.{name} ?? ''}}}}" for name in hook.values}
-    known |= {ENCODED: f"{{{{=toBase64(toJson({source}))}}}}"} | hook.with_
+    available = {name: f"{{{{={source}?.{name} ?? ''}}}}" for name in hook.values}
+    available |= {ENCODED: f"{{{{=toBase64(toJson({source}))}}}}"} | hook.with_
     declared = [parameter["name"] for parameter in _parameters(template)]
-    arguments = {name: known[name] for name in declared if name in known}
+    arguments = {name: available[name] for name in declared if name in available}
     step = {"name": key, "template": template["name"], "when": f"{{{{='{key}' in {CALLS}}}}}"}
     if arguments:
         step["arguments"] = {"parameters": _pairs(arguments)}
     return step
 
 
-def _result(name: str, step: str) -> Manifest:
+def _result_output(name: str, step: str) -> Manifest:
     """Return an output parameter that holds a step's result, or "" on error.
 
     The expression must contain the exact text `steps['STEP'].outputs.result`, or Argo does not capture the step's
@@ -145,19 +154,24 @@ def _result(name: str, step: str) -> Manifest:
     return {"name": name, "valueFrom": {"expression": expression, "default": ""}}
 
 
-def _template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
-    name = {"name": _name(phase, hook)}
+def _hook_template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
+    """Return the template of a hook of any kind. Without a loader, a `python` hook gets only its name."""
+    name = {"name": _template_name(phase, hook)}
     if isinstance(hook, StorageHook):
-        retry = _retry(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
+        retry = _retry_strategy(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
         return name | _with_policy(hook, storage.template(site, phase, hook, ENCODED) | {"retryStrategy": retry})
     if loader is None and hook.python is not None:
         return name
     try:
         required: Collection[str] = hook.inputs
         if hook.template_ref:
-            template = _reference(phase, hook)
+            template = _reference_template(phase, hook)
         else:
-            pod, required = _python(hook, loader) if loader and not hook.container else (_container(hook), ())
+            if loader and not hook.container:
+                pod, required = _python_template(hook, loader)
+            else:
+                pod = _container_template(hook)
+                required = ()
             template = _with_policy(hook, with_kubeconfig(phase, hook, pod))
         if loader:
             _require_supplied(site, phase, hook, required)
@@ -177,23 +191,23 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
         # One hook may serve several phases, and expect no machine in afterRollout. `export` warns about that.
         is_shared = not is_always_empty(name, Phase.BEFORE_MACHINE) and bool({*phases_of(site, hook)} - {phase})
         if is_always_empty(name, phase) and not is_shared:
-            waive = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
+            alternative = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
             raise Unusable(
                 f"it requires {name}, which is always empty in {phase}",
-                f"move the hook to {phases_with(name)}, or {waive}",
+                f"move the hook to {phases_with(name)}, or {alternative}",
             )
     if "prepared" not in required:
         return
     for pool, before in unprepared(site, hook.name):
-        has = f"several beforeMachine hooks ({', '.join(before)}) and none of this name"
+        ambiguous = f"several beforeMachine hooks ({', '.join(before)}) and none of this name"
         raise Unusable(
-            f"it requires prepared, but {pool} has {has if before else 'no beforeMachine hook'}",
+            f"it requires prepared, but {pool} has {ambiguous if before else 'no beforeMachine hook'}",
             f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
             "or list both hooks only under the pools that need them",
         )
 
 
-def _reference(phase: Phase, hook: Hook) -> Manifest:
+def _reference_template(phase: Phase, hook: Hook) -> Manifest:
     """Return a Steps template whose only step calls the hook's `templateRef`.
 
     This wrapper holds the hook's retry strategy, which Argo does not allow on a step.
@@ -202,26 +216,30 @@ def _reference(phase: Phase, hook: Hook) -> Manifest:
     names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
     step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
     if names:
-        step["arguments"] = {"parameters": _pairs({name: _input(name) for name in names})}
+        step["arguments"] = {"parameters": _pairs({name: _input_tag(name) for name in names})}
     return {
         **({"inputs": _inputs(names)} if names else {}),
-        **({"outputs": {"parameters": [_result("result", REFERENCED)]}} if phase is Phase.BEFORE_MACHINE else {}),
+        **(
+            {"outputs": {"parameters": [_result_output("result", REFERENCED)]}} if phase is Phase.BEFORE_MACHINE else {}
+        ),
         "failFast": False,
-        "retryStrategy": _retry(hook),
+        "retryStrategy": _retry_strategy(hook),
         "steps": [[step]],
     }
 
 
-def _container(hook: Hook) -> Manifest:
+def _container_template(hook: Hook) -> Manifest:
     assert hook.container
     container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
     names = [*hook.values, *hook.with_]
-    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": _input(name) for name in names} | {VARIABLE: _input(ENCODED)}
+    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": _input_tag(name) for name in names} | {
+        VARIABLE: _input_tag(ENCODED)
+    }
     container["env"] = [*_pairs(env), *container.get("env", [])]
     return {"inputs": _inputs([*names, ENCODED]), "container": container}
 
 
-def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
+def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     """Return a `python` hook's template and the names of its required parameters."""
     template, function = loader.load(hook)
     _require_pod(template)
@@ -240,7 +258,7 @@ def _python(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
     if function:
         added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
         template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}
-        template["script"]["env"] = [*_pairs({VARIABLE: _input(ENCODED)}), *template["script"].get("env", [])]
+        template["script"]["env"] = [*_pairs({VARIABLE: _input_tag(ENCODED)}), *template["script"].get("env", [])]
     return template, [name for name, required in parameters.items() if required]
 
 
@@ -287,7 +305,7 @@ def _with_policy(hook: Hook, template: Manifest) -> Manifest:
 
     A timeout or retry strategy already in the template is kept, unless the hook's config sets one.
     """
-    limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry(hook)}
+    limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry_strategy(hook)}
     if "timeout" not in hook.model_fields_set and template.keys() & {"activeDeadlineSeconds", "timeout"}:
         del limits["activeDeadlineSeconds"]
     else:
@@ -295,7 +313,7 @@ def _with_policy(hook: Hook, template: Manifest) -> Manifest:
         limits["timeout"] = f"{hook.seconds}s"
     if "retries" not in hook.model_fields_set and "retryStrategy" in template:
         del limits["retryStrategy"]
-    if "securityContext" not in template:  # which would replace the Workflow's
+    if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
         for container in containers_of(template):
             container.setdefault("securityContext", container_context())
     if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
@@ -305,7 +323,7 @@ def _with_policy(hook: Hook, template: Manifest) -> Manifest:
     return pins | {key: value for key, value in template.items() if value != {} and key != "daemon"} | limits
 
 
-def _retry(hook: Hook) -> Manifest:
+def _retry_strategy(hook: Hook) -> Manifest:
     backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED)}
     return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}
 
@@ -318,7 +336,7 @@ def _inputs(names: Iterable[str]) -> Manifest:
     return {"parameters": [{"name": name} for name in names]}
 
 
-def _input(name: str) -> str:
+def _input_tag(name: str) -> str:
     return f"{{{{inputs.parameters.{name}}}}}"
 
 

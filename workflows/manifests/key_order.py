@@ -6,17 +6,17 @@ from typing import Any
 
 from workflows.manifests.metadata import Manifest
 
-_OF_THE_SPEC = ("entrypoint", "onExit", "hooks", "synchronization", "arguments")
-_OF_A_TEMPLATE = ("name", "annotations", "inputs", "steps", "dag", "suspend", "script", "container", "outputs")
+_SPEC_KEYS = ("entrypoint", "onExit", "hooks", "synchronization", "arguments")
+_TEMPLATE_KEYS = ("name", "annotations", "inputs", "steps", "dag", "suspend", "script", "container", "outputs")
 
 
 def in_reading_order(template: Manifest) -> Manifest:
     """Return the WorkflowTemplate with the entrypoint first, and its templates last and in the order of a run."""
-    spec = _with_first(_OF_THE_SPEC, names_first(template["spec"]))
-    templates = [_with_first(_OF_A_TEMPLATE, inner) for inner in spec.pop("templates")]
+    spec = _with_keys_first(_SPEC_KEYS, names_first(template["spec"]))
+    templates = [_with_keys_first(_TEMPLATE_KEYS, inner) for inner in spec.pop("templates")]
     hooks = [hook["template"] for event, hook in spec.get("hooks", {}).items() if event != "exit"]
     roots = [spec["entrypoint"], *hooks, spec.get("onExit", "")]
-    order = list(_reached(roots, {inner["name"]: inner for inner in templates}))
+    order = list(_in_call_order(roots, {inner["name"]: inner for inner in templates}))
     templates.sort(key=lambda inner: order.index(inner["name"]) if inner["name"] in order else len(order))
     return {**names_first(template), "spec": {**spec, "templates": templates}}
 
@@ -41,12 +41,12 @@ def _counterpart(item: Any, model: list[Any]) -> Any:
     return None
 
 
-def _reached(names: Iterable[str], left: dict[str, Manifest]) -> Iterator[str]:
-    """Take these templates from `left` and yield their names, each followed by those that it is the first to call."""
+def _in_call_order(names: Iterable[str], unvisited: dict[str, Manifest]) -> Iterator[str]:
+    """Yield these template names and all that they call, depth first. Each is removed from `unvisited`."""
     for name in names:
-        if template := left.pop(name, None):
+        if template := unvisited.pop(name, None):
             yield name
-            yield from _reached(_callees(template), left)
+            yield from _in_call_order(_callees(template), unvisited)
 
 
 def _callees(template: Manifest) -> Iterator[str]:
@@ -58,12 +58,13 @@ def _callees(template: Manifest) -> Iterator[str]:
 
 
 def names_first(part: Any) -> Any:
+    """Return a copy in which `name`, `template` and `when` are the first keys of every mapping."""
     if isinstance(part, list):
         return [names_first(item) for item in part]
     if isinstance(part, dict):
-        return _with_first(("name", "template", "when"), {key: names_first(value) for key, value in part.items()})
+        return _with_keys_first(("name", "template", "when"), {key: names_first(value) for key, value in part.items()})
     return part
 
 
-def _with_first(keys: Iterable[str], part: Manifest) -> Manifest:
+def _with_keys_first(keys: Iterable[str], part: Manifest) -> Manifest:
     return {key: part[key] for key in keys if key in part} | part

@@ -117,7 +117,9 @@ def lacking(wanted: Manifest, actual: Manifest) -> Manifest:
     The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
     """
     present = _lists(actual)
-    return _without_empty({key: _lacking(entries, present.get(key, [])) for key, entries in _lists(wanted).items()})
+    return _without_empty(
+        {key: _missing_entries(entries, present.get(key, [])) for key, entries in _lists(wanted).items()}
+    )
 
 
 def dangling(actual: Manifest, files: Collection[str]) -> Manifest:
@@ -127,7 +129,7 @@ def dangling(actual: Manifest, files: Collection[str]) -> Manifest:
     """
 
     def absent(entry: Any) -> bool:
-        name = _same(entry) if isinstance(entry, str) else None
+        name = _identity(entry) if isinstance(entry, str) else None
         return name is not None and name.endswith((".yaml", ".yml")) and "/" not in name and name not in files
 
     return _without_empty({key: list(filter(absent, entries)) for key, entries in _lists(actual).items()})
@@ -147,12 +149,12 @@ def _without_empty(lists: Manifest) -> Manifest:
     return {key: entries for key, entries in lists.items() if entries}
 
 
-def _lacking(wanted: list[Any], actual: list[Any]) -> list[Any]:
-    present = [_same(entry) for entry in actual]
-    return [entry for entry in wanted if _same(entry) not in present]
+def _missing_entries(wanted: list[Any], actual: list[Any]) -> list[Any]:
+    present = [_identity(entry) for entry in actual]
+    return [entry for entry in wanted if _identity(entry) not in present]
 
 
-def _same(entry: Any) -> Any:
+def _identity(entry: Any) -> Any:
     """Return the identity of a kustomization entry: its file name, its image name without the tag,
     or its patch's path.
     """

@@ -40,11 +40,12 @@ It does not count the dry-run requests that test the admission gate. It cannot b
 
 
 def build(site: Site) -> Iterator[Manifest]:
+    """Yield the PrometheusRules with the alerts, and then the ConfigMap with the dashboard."""
     unless_queued = _unless_queued(site)
-    alerts = list(_alerts())
+    alerts = list(_general_alerts())
     if site.enforced:
-        alerts.append(_needs_attention())
-    alerts += [_held(site, cluster, unless_queued) for cluster in site.enforced]
+        alerts.append(_attention_alert())
+    alerts += [_held_alert(site, cluster, unless_queued) for cluster in site.enforced]
     for name, rules in numbered(OBJECT, packed(((alert, alert) for alert in alerts), ANNOTATION)):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
         yield manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata(name, site.argo.namespace), spec=spec)
@@ -57,7 +58,7 @@ def _metadata(site: Site, **labels: str) -> Manifest:
     return common | {"labels": common["labels"] | labels}
 
 
-def _alerts() -> Iterator[Manifest]:
+def _general_alerts() -> Iterator[Manifest]:
     watched = f'label_replace({RENEWED} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
     yield _alert(
         "CapiRolloutUnwatched",
@@ -73,7 +74,8 @@ def _alerts() -> Iterator[Manifest]:
         "Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
         "capi-rollout explain --cluster {{ $labels.cluster_name }}",
     )
-    # It asks for no sign of a hold: a paused controller and a queued run leave none.
+    # This alert fires whether or not the gate holds a rollout. A renewal can also be stuck behind a paused controller
+    # or a queued run, and the metrics would show no hold then.
     yield _alert(
         "CapiCertificatesExpiring",
         f"min by (namespace, cluster_name) ({EXPIRY} > 0) < time() + {int(CERTIFICATE_NOTICE.total_seconds())}",
@@ -115,7 +117,7 @@ def _failed_within_the_hour() -> str:
     )
 
 
-def _needs_attention() -> Manifest:
+def _attention_alert() -> Manifest:
     since = f'kube_lease_renew_time{{lease=~"{attention_lease_name(".+")}"}}'
     waited = f"time() - {since} > {int(PATIENCE.total_seconds())}"
     return _alert(
@@ -123,12 +125,12 @@ def _needs_attention() -> Manifest:
         f'label_replace({waited}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")',
         "0m",
         "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person"
-        + _with_expiry("$labels.namespace $labels.cluster_name"),
+        + _expiry_suffix("$labels.namespace $labels.cluster_name"),
         "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
     )
 
 
-def _held(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
+def _held_alert(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     """Return the alert that fires when the gate is blocking a rollout and no run is active.
 
     The alert detects repeated rejections by the admission policy: a blocked controller retries at least every 17
@@ -138,7 +140,7 @@ def _held(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     name = cluster.name
     rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
     renewed = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
-    expiry = _with_expiry(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
+    expiry = _expiry_suffix(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
     alert = _alert(
         "CapiRolloutHeld",
         f"sum(increase({rejected}[20m])) > 0\n"
@@ -151,7 +153,7 @@ def _held(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     return alert | {"labels": alert["labels"] | {"namespace": namespace, "cluster_name": name}}
 
 
-def _with_expiry(cluster: str) -> str:
+def _expiry_suffix(cluster: str) -> str:
     """Return the end of a summary that gives the certificates' date, if the Machines report one.
 
     `cluster` has the template's two arguments for the namespace and the name.
@@ -167,11 +169,13 @@ def _unless_queued(site: Site) -> str:
     A run that is queued behind them renews no Lease, so it would look inactive.
     """
     limit = site.max_concurrent_clusters
-    polling = f"abs({RENEWED}) < 300" + (f" unless on (namespace, lease) ({_waiting(site)})" if site.suspends else "")
+    polling = f"abs({RENEWED}) < 300" + (
+        f" unless on (namespace, lease) ({_waiting_leases(site)})" if site.suspends else ""
+    )
     return f"\nunless on () count(count by (namespace, lease) ({polling})) >= {limit}" if limit else ""
 
 
-def _waiting(site: Site) -> str:
+def _waiting_leases(site: Site) -> str:
     """Return a PromQL query that selects the Leases of runs that are in their `wait` step.
 
     Such a run renews its Lease, but does not count toward `maxConcurrentClusters`.

@@ -31,18 +31,18 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
     for cluster in site.enforced:
         if not parse_probes(site.preconditions_of(cluster).probes).keys() - PER_MACHINE.keys():
             continue  # the probes of volumes read only the workload cluster
-        for namespace, rule in _needed(site, cluster):
+        for namespace, rule in _cluster_rules(site, cluster):
             by_namespace.setdefault(namespace, {})[rule] = None
     return {namespace: tuple(needed) for namespace, needed in by_namespace.items()}
 
 
-def _needed(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
+def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield (namespace or CLUSTER_WIDE, RBAC rule) for each permission that the enabled precondition probes need for
     this cluster.
     """
     yield from ((cluster.namespace, rule) for rule in of_templates(site, cluster))
     if site.preconditions_of(cluster).hosts:
-        yield from _hosts(cluster)
+        yield from _host_rules(cluster)
     if site.preconditions.images and any(provider.machines == "MetalMachine" for provider in cluster.infrastructure):
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
     if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:
@@ -65,7 +65,7 @@ def of_templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
         yield Rule(provider.group, tuple(map(pluralized, kinds)), _LIST)
 
 
-def _hosts(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
+def _host_rules(cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield (namespace, RBAC rule) for each permission that the `hosts` precondition needs to list bare-metal hosts.
 
     For Sidero, the permissions are cluster-wide, because MetalMachines of every namespace compete for the same Servers.

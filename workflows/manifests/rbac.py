@@ -70,7 +70,10 @@ def build(site: Site) -> list[Manifest]:
 
 
 def _service_account(site: Site, name: str) -> Manifest:
-    """Kubernetes gives an account's pull Secrets to each pod that names none, such as a step of a user's Workflow."""
+    """Return a ServiceAccount with the configured image pull Secrets.
+
+    Kubernetes gives them to each of the account's pods that names none, such as a step of a user's Workflow.
+    """
     account = manifest("v1", "ServiceAccount", metadata(name, namespace_of(site, name)))
     secrets = site.pod_template.image_pull_secrets
     if secrets and name not in (SENSOR, EVENT_SOURCE):  # those two run the image of Argo Events
@@ -112,13 +115,13 @@ def grants(site: Site) -> Iterator[Grant]:
     for namespace, rules in preconditions.rules(site).items():
         yield preconditions.ROLE, namespace, rules, readers
     for namespace in site.namespaces:
-        yield from _of_the_steps(site, namespace, step_accounts)
-        yield from _of_the_triggers(site, namespace)
+        yield from _step_grants(site, namespace, step_accounts)
+        yield from _trigger_grants(site, namespace)
     yield f"{DRILLER}-run", site.argo.namespace, DRILL_RULES, (DRILLER,)
-    yield from _of_optional_accounts(site)
+    yield from _optional_account_grants(site)
 
 
-def _of_the_steps(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[Grant]:
+def _step_grants(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[Grant]:
     """Yield the Roles of runs and drills in a namespace that holds Clusters."""
     providers: tuple[Kind, ...] = ()
     for adapter in site.adapters_in(namespace):
@@ -140,16 +143,16 @@ def _of_the_steps(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iter
     yield DRILLER, namespace, drill_rules, (DRILLER,)
 
 
-def _of_the_triggers(site: Site, namespace: str) -> Iterator[Grant]:
+def _trigger_grants(site: Site, namespace: str) -> Iterator[Grant]:
     """Yield the Roles with which the triggers read the control planes of a namespace."""
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
     if control_planes and site.events.enabled:
         yield EVENT_SOURCE, namespace, rules_for(control_planes, EVENT_SOURCE_VERBS), (EVENT_SOURCE,)
     if site.backstop:
-        yield from _of_the_backstop(site, namespace)
+        yield from _backstop_grants(site, namespace)
 
 
-def _of_the_backstop(site: Site, namespace: str) -> Iterator[Grant]:
+def _backstop_grants(site: Site, namespace: str) -> Iterator[Grant]:
     providers: list[Kind] = []
     for adapter in site.adapters_in(namespace):
         providers += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
@@ -161,29 +164,30 @@ def _of_the_backstop(site: Site, namespace: str) -> Iterator[Grant]:
         yield name, namespace, backstop_rules(tuple(providers), leases, permits), (BACKSTOP,)
 
 
-def _of_optional_accounts(site: Site) -> Iterator[Grant]:
+def _optional_account_grants(site: Site) -> Iterator[Grant]:
     if site.has_trigger:
         yield SENSOR, site.argo.namespace, SENSOR_RULES, (SENSOR,)
     if site.backstop:
         yield f"{BACKSTOP}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP,)
-        yield from _of_the_settings(site, BACKSTOP)
+        yield from _settings_grants(site, BACKSTOP)
     if "submitter" in site.service_accounts:
         yield SUBMITTER, site.argo.namespace, SUBMITTER_RULES, (SUBMITTER,)
     if "guards" in site.service_accounts:
-        yield from _of_the_guards(site)
+        yield from _guard_grants(site)
 
 
-def _of_the_settings(site: Site, account: str) -> Iterator[Grant]:
+def _settings_grants(site: Site, account: str) -> Iterator[Grant]:
+    """Yield the Roles that let an account read the clusters' settings ConfigMaps, if those are exported."""
     if settings.are_separate(site):
         for name, clusters in numbered(f"{account}-settings", batches(site.clusters, CLUSTERS_PER_ROLE)):
             names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
             yield name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), (account,)
 
 
-def _of_the_guards(site: Site) -> Iterator[Grant]:
+def _guard_grants(site: Site) -> Iterator[Grant]:
     """Yield the Roles of the account for the public guards. Its only write is the task result that every pod needs."""
     yield f"{GUARDS}-run", site.argo.namespace, GUARDS_RULES, (GUARDS,)
-    yield from _of_the_settings(site, GUARDS)
+    yield from _settings_grants(site, GUARDS)
     for namespace in site.namespaces:
         machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
         providers = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))

@@ -1,7 +1,16 @@
-"""The Argo templates of the rounds.
+"""The Argo templates of the rounds. A round shows one machine's replacement in the Argo UI, and runs its hooks.
 
-The number of rounds is not known in advance, so they run in batches that call themselves. A round's last pod also waits
-for the following round, and passes it on in the parameter `round`. An empty value means that this is not known.
+The supervising step announces each round in the Lease, and a pod of these templates passes it on to Argo. The number of
+rounds is not known in advance, so they run in batches that call themselves:
+
+    rounds                 one batch
+      next                 waits for the first round, unless the caller has passed it
+      round-a ... round-e  one machine each: its hooks, and the pods that wait for its replacement
+      more, rest           two further batches
+
+A round's last pod also waits for the following round, and passes it on in the parameter `round`. The value is the
+round's fields joined into one string, or `none` if no round follows. It is empty if the following round is unknown, as
+after a failure.
 """
 
 from hera.workflows.parameter import Parameter
@@ -22,17 +31,17 @@ Argo allows 100 nested calls, of which a run's suspensions may take half. A batc
 hold 4,095 batches, more than fit into a Workflow.
 """
 
-_BEFORE = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
-_GIVEN = f"inputs.parameters.{ROUND}"
-_ROUNDS = [f"{ROUND}-{letter}" for letter in "abcdefghij"[:BATCH]]
+_BEFORE_PHASES = (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE)
+_ROUND_INPUT = f"inputs.parameters.{ROUND}"
+_ROUND_STEPS = [f"{ROUND}-{letter}" for letter in "abcdefghij"[:BATCH]]
 _MORE = "more"
 _REST = "rest"
 
-_HAS_BEGUN = f"steps['{_ROUNDS[0]}'].status != 'Skipped'"
+_HAS_BEGUN = f"steps['{_ROUND_STEPS[0]}'].status != 'Skipped'"
 """False if `next` found no round, or failed. No further batch may follow then, or the loop would spin."""
-_HAS_NOT_ENDED = f"all({_ROUNDS}, steps[#].outputs?.parameters?.{ROUND} != '{NO_ROUND}')"
-_LATEST = (
-    f"let ran = findLast({[*_ROUNDS, _MORE, _REST]}, steps[#].status != 'Skipped');\n"
+_HAS_NOT_ENDED = f"all({_ROUND_STEPS}, steps[#].outputs?.parameters?.{ROUND} != '{NO_ROUND}')"
+_LAST_OUTPUT = (
+    f"let ran = findLast({[*_ROUND_STEPS, _MORE, _REST]}, steps[#].status != 'Skipped');\n"
     f"ran == nil ? '{NO_ROUND}' : "
     f"(steps[ran].outputs?.parameters?.{ROUND} ?? (ran in {[_MORE, _REST]} ? '{NO_ROUND}' : ''))"
 )
@@ -47,13 +56,19 @@ def rounds(site: Site) -> Steps:
     It runs in parallel with the step that supervises the rollout, and stops when that step ends. That step decides what
     a failure means, so a batch never fails. After a failed round, the next batch starts with a `next` pod.
     """
-    first = _pod(site, NEXT, [name for name in FIELDS if name not in _calls(*_BEFORE)])
+    next_pod = _relay_pod(site, NEXT, [name for name in FIELDS if name not in _call_fields(*_BEFORE_PHASES)])
     single_round = _round(site)
     optional = [Parameter(name=ROUND, default=""), Parameter(name="levels", default=str(LEVELS))]
     with Steps(name=ROUNDS, inputs=[*inputs("id", "scope"), *optional]) as batch:
-        Step(name=NEXT, template=first, arguments=_of_pod("0"), when=pasted(f"{_GIVEN} == ''"), continue_on=TOLERATED)
-        following = f"{_GIVEN} != '' ? {_GIVEN} : ({output_of(NEXT, ROUND)})"
-        for name in _ROUNDS:
+        Step(
+            name=NEXT,
+            template=next_pod,
+            arguments=_pod_arguments("0"),
+            when=pasted(f"{_ROUND_INPUT} == ''"),
+            continue_on=TOLERATED,
+        )
+        following = f"{_ROUND_INPUT} != '' ? {_ROUND_INPUT} : ({output_of(NEXT, ROUND)})"
+        for name in _ROUND_STEPS:
             Step(
                 name=name,
                 template=single_round,
@@ -62,14 +77,16 @@ def rounds(site: Site) -> Steps:
                 continue_on=TOLERATED,
             )
             following = output_of(name, ROUND)
-        _deeper(_MORE, following, when=f"{_HAS_BEGUN} && {_HAS_NOT_ENDED} && inputs.parameters.levels != '1'")
+        _add_nested_batch(_MORE, following, when=f"{_HAS_BEGUN} && {_HAS_NOT_ENDED} && inputs.parameters.levels != '1'")
         following = output_of(_MORE, ROUND, NO_ROUND)
-        _deeper(_REST, following, when=f"steps['{_MORE}'].status != 'Skipped' && ({following}) != '{NO_ROUND}'")
-    batch.outputs = outputs(round=_LATEST)
+        _add_nested_batch(
+            _REST, following, when=f"steps['{_MORE}'].status != 'Skipped' && ({following}) != '{NO_ROUND}'"
+        )
+    batch.outputs = outputs(round=_LAST_OUTPUT)
     return batch
 
 
-def _deeper(name: str, following: str, when: str) -> None:
+def _add_nested_batch(name: str, following: str, when: str) -> None:
     """Add a step that runs a further batch, from the round `following` on."""
     arguments = {ROUND: pasted(following), "levels": pasted("asInt(inputs.parameters.levels) - 1")}
     Step(
@@ -82,20 +99,24 @@ def _deeper(name: str, following: str, when: str) -> None:
 
 
 def _unless_skipped(step: str, value: str, otherwise: str) -> str:
+    """Return an Argo expression that gives `value` if the step has run, and `otherwise` if it was skipped."""
     # Argo first tries an expression before any step has run. With `?.status`, that try would succeed.
     return f"steps['{step}'].status != 'Skipped' ? ({value}) : ({otherwise})"
 
 
 def _field(round_: str, name: str) -> str:
+    """Return an Argo tag that extracts one field from the round that the expression `round_` gives."""
     return pasted(f"sprig.splitList('{SEPARATOR}', {round_})[{FIELDS.index(name)}]")
 
 
-def _calls(*phases: Phase) -> list[str]:
+def _call_fields(*phases: Phase) -> list[str]:
+    """Return the names of the fields that say which hooks of these phases are due."""
     return [phase.template for phase in phases]
 
 
 def _round(site: Site) -> Steps:
-    unused = _calls(*(phase for phase in _BEFORE if not site.hooks_in(phase)))
+    """Return the template that splits a round into its fields, and passes them to the machine's template."""
+    unused = _call_fields(*(phase for phase in _BEFORE_PHASES if not site.hooks_in(phase)))
     fields = [name for name in FIELDS if name not in unused]
     machine = _machine(site, fields)
     with Steps(
@@ -104,7 +125,7 @@ def _round(site: Site) -> Steps:
         outputs=outputs(round=output_of(MACHINE, ROUND)),
         title="round-{{inputs.parameters.position}}",
     ) as single_round:
-        arguments = {name: _field(_GIVEN, name) for name in fields} | forwarded("id", "scope")
+        arguments = {name: _field(_ROUND_INPUT, name) for name in fields} | forwarded("id", "scope")
         Step(name=MACHINE, template=machine, arguments=arguments)
     return single_round
 
@@ -112,16 +133,17 @@ def _round(site: Site) -> Steps:
 def _machine(site: Site, fields: list[str]) -> Steps:
     """Return the template of one machine's hooks and pods. Only `afterMachine` hooks make a second pod necessary."""
     after = [Phase.AFTER_MACHINE] if site.hooks_in(Phase.AFTER_MACHINE) else []
-    pod = _pod(site, STAGE, _calls(*after), "{{inputs.parameters.stage}}")
+    pod = _relay_pod(site, STAGE, _call_fields(*after), "{{inputs.parameters.stage}}")
 
-    def stage(which: Stage, when: str | None = None) -> None:
-        arguments = {"stage": str(which), **_of_pod(f"{{{{inputs.parameters.{NUMBER}}}}}")}
-        Step(name=str(which), template=pod, arguments=arguments, when=when)
+    def add_stage(stage: Stage, when: str | None = None) -> None:
+        arguments = {"stage": str(stage), **_pod_arguments(f"{{{{inputs.parameters.{NUMBER}}}}}")}
+        Step(name=str(stage), template=pod, arguments=arguments, when=when)
 
-    def hooks(phase: Phase, call: str) -> str:
-        called = pasted(f"({call}) != ''")
-        Step(name=phase.template, template=phase.template, arguments={CALL: pasted(call)}, when=called)
-        return called
+    def add_hooks(phase: Phase, call: str) -> str:
+        """Add the step that runs a phase's hooks, and return its `when` condition."""
+        condition = pasted(f"({call}) != ''")
+        Step(name=phase.template, template=phase.template, arguments={CALL: pasted(call)}, when=condition)
+        return condition
 
     following = output_of(Stage.REPLACE, ROUND)
     if after:
@@ -132,19 +154,21 @@ def _machine(site: Site, fields: list[str]) -> Steps:
         outputs=outputs(round=following),
         title="{{inputs.parameters.machine}}",
     ) as machine:
-        for phase in filter(site.hooks_in, _BEFORE):
-            hooks(phase, f"inputs.parameters['{phase.template}']")
-        stage(Stage.REPLACE)
+        for phase in filter(site.hooks_in, _BEFORE_PHASES):
+            add_hooks(phase, f"inputs.parameters['{phase.template}']")
+        add_stage(Stage.REPLACE)
         for phase in after:
-            stage(Stage.AVAILABLE, when=hooks(phase, output_of(Stage.REPLACE, phase.template)))
+            hooks_are_due = add_hooks(phase, output_of(Stage.REPLACE, phase.template))
+            add_stage(Stage.AVAILABLE, when=hooks_are_due)
     return machine
 
 
-def _of_pod(number: str) -> dict[str, str]:
+def _pod_arguments(number: str) -> dict[str, str]:
     return {"round": number, "sequence": "{{inputs.parameters.id}}", **forwarded("scope")}
 
 
-def _pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
+def _relay_pod(site: Site, name: str, results: list[str], title: str = "") -> Script:
+    """Return the template of a pod that polls the Lease, and outputs `results` and the following round."""
     cluster = {key: f"{{{{workflow.parameters.{key}}}}}" for key in ("clusterName", "clusterNamespace")}
     fixed = [Parameter(name=key, value=value) for key, value in (cluster | OWN | {"chained": "true"}).items()]
     passed = inputs("round", "sequence", "scope", *(["stage"] if name == STAGE else []))

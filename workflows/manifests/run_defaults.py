@@ -29,18 +29,18 @@ def site_values(site: Site) -> str:
 
     The steps use these values for the parameters that a run leaves unset.
     """
-    known = values_by_cluster(site)
+    values = values_by_cluster(site)
     same_soak = {f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if site.soak and not cluster.soak}
-    return as_yaml(known, same_soak) if any(known.values()) else ""
+    return as_yaml(values, same_soak) if any(values.values()) else ""
 
 
 def values_of_all(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
-    differing = {knob.name: default_of(site, knob) or "" for knob in ASKED if differs(site, knob)}
-    of_all = differing | _notify_parameters(site.notify) | site.windows_of_runs
+    differing = {spec.name: default_of(site, spec) or "" for spec in ASKED if differs(site, spec)}
+    defaults = differing | _notify_parameters(site.notify) | site.windows_of_runs
     if site.waits:
-        of_all["deadline"] = site.argo.deadline
-    return of_all
+        defaults["deadline"] = site.argo.deadline
+    return defaults
 
 
 def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:

@@ -52,12 +52,15 @@ class Shared:
 
 
 def preflight(site: Site, *, tries_hooks: bool) -> Script:
-    """Return the Argo template of the step that decides whether the run may start."""
+    """Return the Argo template of the step that decides whether the run may start.
+
+    With `tries_hooks`, the step also outputs which hooks get a trial before the first permit.
+    """
     results = [output(DECISION, "unknown")]
     if site.enforced:
         results.append(output(ENFORCED, "1"))
     if tries_hooks:  # an image that does not write the call must fail the trials, not skip them
-        results.append(output(CALL, "e30="))
+        results.append(output(CALL, "e30="))  # base64 of {}
     return step(site, "preflight", *results, summary(), timeline(), tells=False, **EXPECTS_MORE)
 
 
@@ -84,24 +87,29 @@ def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
     `supervisor` is the step that monitors that rollout and grants its permits. If the run is suspended, for example for
     an approval, the template starts that step again afterwards.
     """
-    work = _work(site, supervisor, shared)
+    work = _supervision(site, supervisor, shared)
     if not (shared.waiting or site.max_concurrent_clusters):
         return work
     name = f"roll-{supervisor.name}"
-    first = QUEUE if site.max_concurrent_clusters else "roll"
-    last = _decision_of(*([CONTINUE, WAIT] if shared.waiting else []), first)
-    with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=last)) as roll:
+    work_step = QUEUE if site.max_concurrent_clusters else "roll"
+    decision = _decision_of(*([CONTINUE, WAIT] if shared.waiting else []), work_step)
+    with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=decision)) as roll:
         with roll.parallel():
-            Step(name=first, template=work, arguments=forwarded(ENFORCED, AGAIN), when=_in_mode(site, "!="))
+            Step(
+                name=work_step,
+                template=work,
+                arguments=forwarded(ENFORCED, AGAIN),
+                when=_mode_condition(site, enforced=True),
+            )
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
-                Step(name="watch", template=supervisor, when=_in_mode(site, "=="))
+                Step(name="watch", template=supervisor, when=_mode_condition(site, enforced=False))
         if shared.waiting:
-            request = {key: pasted(output_of(first, key)) for key in suspension.OUTPUTS}
+            request = {key: pasted(output_of(work_step, key)) for key in suspension.OUTPUTS}
             Step(
                 name=WAIT,
                 template=shared.waiting,
-                arguments=request | {"id": f"{{{{steps.{first}.id}}}}"},
-                when=pasted(f"({output_of(first, SUSPEND)}) != ''"),
+                arguments=request | {"id": f"{{{{steps.{work_step}.id}}}}"},
+                when=pasted(f"({output_of(work_step, SUSPEND)}) != ''"),
             )
             Step(
                 name=CONTINUE,
@@ -112,7 +120,9 @@ def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
     return roll
 
 
-def _in_mode(site: Site, comparison: str) -> str | None:
+def _mode_condition(site: Site, *, enforced: bool) -> str | None:
+    """Return the `when` condition for enforce mode or watch mode. Without a queue, both take the same step."""
+    comparison = "!=" if enforced else "=="
     return f"'{{{{inputs.parameters.{ENFORCED}}}}}' {comparison} '0'" if site.max_concurrent_clusters else None
 
 
@@ -131,7 +141,7 @@ def _decision_of(*steps: str) -> str:
     )
 
 
-def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
+def _supervision(site: Site, supervisor: Script, shared: Shared) -> Steps:
     """Return the Argo template that runs two things in parallel: the step that grants permits, and the steps that run
     each machine's hooks and display its progress.
 
@@ -142,12 +152,12 @@ def _work(site: Site, supervisor: Script, shared: Shared) -> Steps:
     checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
     decision = _decision_of(*(["preflight"] if checks_again else []))
     rolls = f"({decision}) == 'roll'" if checks_again else None
-    asked = {name: output_of("supervise", name) for name in suspension.OUTPUTS if shared.waiting}
+    wait_request = {name: output_of("supervise", name) for name in suspension.OUTPUTS if shared.waiting}
     slot = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
     with Steps(
         name=f"{QUEUE if queues else 'supervise'}-{supervisor.name}",
         inputs=inputs(ENFORCED, AGAIN),
-        outputs=outputs(decision=decision, **asked),
+        outputs=outputs(decision=decision, **wait_request),
         synchronization=models.Synchronization(semaphores=[slot]) if queues else None,
     ) as work:
         if checks_again:

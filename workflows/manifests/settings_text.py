@@ -32,24 +32,28 @@ def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] 
     `same_soak` use the global soak time, which is written once and shared through a YAML anchor.
     """
     document = {}
-    heirs = []
+    sharing_soak = []
     for cluster, parameters in values.items():
         if not parameters and len(values) > 1:
             continue
-        settings = {name: _structure(name, text) for name, text in parameters.items()}
+        settings = {name: _parse_parameter(name, text) for name, text in parameters.items()}
         document[cluster or DEFAULTS] = settings
         if cluster in same_soak and "canary" in settings:
-            heirs.append(settings["canary"][DEFAULTS])
-    if len(heirs) > 1:
-        for heir in heirs:
-            heir["soak"] = _Verbatim(f"&soak {_scalar(heir['soak'])}" if heir is heirs[0] else "*soak")
+            sharing_soak.append(settings["canary"][DEFAULTS])
+    if len(sharing_soak) > 1:
+        for canary in sharing_soak:
+            canary["soak"] = _Verbatim(f"&soak {_scalar(canary['soak'])}" if canary is sharing_soak[0] else "*soak")
     text = "".join(f"{line}\n" for line in _lines(document))
     if any("canary" in settings for settings in document.values()):
         return _CANARY_COMMENT + text
     return text
 
 
-def _structure(name: str, text: str) -> Any:
+def _parse_parameter(name: str, text: str) -> Any:
+    """Return the list or mapping that a parameter's text encodes, so that it can be written as readable YAML.
+
+    In the JSON of `canary` and `hooks`, the empty key stands for all pools. It is given a readable name here.
+    """
     if name == "windows":
         return text.split("; ") if text else []
     if name == "canary" and text:
@@ -70,6 +74,7 @@ _camel = lru_cache(64)(to_camel)
 
 
 def _lines(part: dict[str, Any] | list[Any]) -> Iterator[str]:
+    """Yield the lines of a mapping or a list in block style."""
     entries = [(f"{_scalar(k)}:", v) for k, v in part.items()] if isinstance(part, dict) else [("-", v) for v in part]
     for head, value in entries:
         if value and isinstance(value, dict | list):
@@ -80,15 +85,16 @@ def _lines(part: dict[str, Any] | list[Any]) -> Iterator[str]:
             yield f"{head} |" if value.endswith("\n") else f"{head} |-"
         else:
             below = []
-            yield f"{head} {_scalar(value) if type(value) is str else _other(value)}"
+            yield f"{head} {_scalar(value) if type(value) is str else _unquoted(value)}"
         yield from (f"  {line}" if line else "" for line in below)
 
 
-def _other(value: object) -> str:
+def _unquoted(value: object) -> str:
     return value if isinstance(value, _Verbatim) else json.dumps(value)
 
 
 def _fits_a_block(text: str) -> bool:
+    """Return whether a text has several lines, and can be a literal block, in which nothing can be escaped."""
     return "\n" in text and not re.search(r"^\s| \n| \Z|\n\n\Z|\{\{|\$|[^\x20-\x7e\n]", text)
 
 

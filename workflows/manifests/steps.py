@@ -46,12 +46,12 @@ OWN = {
 The pod's Node name is not among them: it comes from the downward API.
 """
 
-_AGAIN = ", ".join(str(int(code)) for code in RETRIED_IN_A_FAILED_POD)
+_RETRIED_EXIT_CODES = ", ".join(str(int(code)) for code in RETRIED_IN_A_FAILED_POD)
 
 RETRY = RetryStrategy(
     limit="50",  # without a limit Argo ignores the backoff
     retry_policy="Always",
-    expression=f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [{_AGAIN}]",
+    expression=f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [{_RETRIED_EXIT_CODES}]",
     backoff=models.Backoff(duration="5s", factor=models.IntOrString(root="2"), cap="2m"),
 )
 """Argo retry strategy for lost pods and interrupted steps. A step that deliberately fails the run is never retried."""
@@ -64,7 +64,7 @@ Argo counts only the pods that exist, so a pod that may be the only running one 
 """
 
 
-class _Verb(ScriptConstructor):
+class _GuardsConstructor(ScriptConstructor):
     """A Hera script constructor for steps that run `python -m guards SUBCOMMAND`.
 
     The step image then does not need Hera.
@@ -92,9 +92,13 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
 ) -> Script:
     """Return the Argo template of the step that runs `python -m guards VERB`.
 
-    With `acts`, the step gets the remediation ServiceAccount and credentials, if remediation is enabled. With `tells`,
-    it mounts any notification Secrets. With `acts` or `evaluates`, and in preflight, it mounts the health checks'
-    Secrets.
+    - `acts`: the step gets the remediation ServiceAccount and credentials, if remediation is enabled.
+    - `evaluates`: it mounts the Secrets of the health checks and preconditions. `acts` implies this, and preflight
+      always gets those of the preconditions.
+    - `tells`: it mounts the notification Secrets.
+    - `retried`: Argo starts it again after a lost pod or an interruption.
+
+    Further keyword arguments go to Hera's Script.
     """
     remediates = acts and site.remediation.enabled
     return script(
@@ -103,10 +107,10 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
         inputs=_inputs(site),
         outputs=[*outputs, output("events", "[]")],
         volumes=[
-            _tmp(),
-            *([_talos(site)] if remediates else []),
-            *(_receivers(site) if tells else []),
-            *(_of_checks(site, verb) if acts or evaluates or verb == "preflight" else []),
+            _tmp_volume(),
+            *([_talos_volume(site)] if remediates else []),
+            *(_notification_volumes(site) if tells else []),
+            *(_check_volumes(site, verb) if acts or evaluates or verb == "preflight" else []),
         ],
         service_account_name=REMEDIATOR if remediates else None,
         retry_strategy=RETRY if retried else None,
@@ -117,7 +121,7 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
 def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Script:
     """Return a Script that runs `python -m guards VERB` in an unprivileged, read-only container."""
     return Script(
-        constructor=_Verb(),
+        constructor=_GuardsConstructor(),
         command=["python", "-m", "guards", verb],
         inputs=inputs,
         image=site.image.reference,
@@ -125,7 +129,7 @@ def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Scrip
         env=[FieldEnv(name=f"{ENV_PREFIX}NODE_NAME", field_path="spec.nodeName")],
         resources=_resources(site),
         security_context=models.SecurityContext.model_validate(container_context() | {"readOnlyRootFilesystem": True}),
-        **{"name": verb, "volumes": [_tmp()], **more},
+        **{"name": verb, "volumes": [_tmp_volume()], **more},
     )
 
 
@@ -141,24 +145,26 @@ def pod(site: Site) -> dict[str, Any]:
     """Return the settings shared by all the orchestrator's pods, including a restricted security context and early
     eviction from a lost Node.
     """
-    wanted = site.pod_template
-    tolerated = [models.Toleration.model_validate(entry.model_dump(by_alias=True)) for entry in wanted.tolerations]
+    pod_template = site.pod_template
+    tolerated = [
+        models.Toleration.model_validate(entry.model_dump(by_alias=True)) for entry in pod_template.tolerations
+    ]
     return {
-        "node_selector": wanted.node_selector or None,
-        "image_pull_secrets": [secret.name for secret in wanted.image_pull_secrets] or None,
-        "pod_priority_class_name": wanted.priority_class_name,
+        "node_selector": pod_template.node_selector or None,
+        "image_pull_secrets": [secret.name for secret in pod_template.image_pull_secrets] or None,
+        "pod_priority_class_name": pod_template.priority_class_name,
         "security_context": models.PodSecurityContext.model_validate(pod_context()),
         # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
-        "tolerations": [_leaves_early("not-ready"), _leaves_early("unreachable"), *tolerated],
+        "tolerations": [_brief_toleration("not-ready"), _brief_toleration("unreachable"), *tolerated],
     }
 
 
-def _leaves_early(state: str) -> models.Toleration:
+def _brief_toleration(state: str) -> models.Toleration:
     key = f"node.kubernetes.io/{state}"
     return models.Toleration(key=key, operator="Exists", effect="NoExecute", toleration_seconds=30)
 
 
-def _tmp() -> EmptyDirVolume:
+def _tmp_volume() -> EmptyDirVolume:
     """Return the in-memory /tmp volume.
 
     A Talos key may pass through it and must never reach a disk. A step writes about 100 KiB at most.
@@ -211,8 +217,8 @@ def _inputs(site: Site) -> list[Parameter]:
     Every parameter has its value set in the template, not by a calling step. This keeps the step safe if a user submits
     it directly as the Workflow's entrypoint.
     """
-    asked = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
-    values = asked | OWN | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
+    run_parameters = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
+    values = run_parameters | OWN | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
     if settings.are_separate(site):
         inputs |= {name: _from_settings(name, default) for name, default in settings.of_unlisted(site).items()}
@@ -228,7 +234,7 @@ def _from_settings(key: str, default: str) -> Parameter:
     return Parameter(name=key, value_from=source)
 
 
-def _receivers(site: Site) -> list[SecretVolume]:
+def _notification_volumes(site: Site) -> list[SecretVolume]:
     """Return the volumes of the notification Secrets.
 
     They are optional: the step reports a missing one and keeps running.
@@ -236,10 +242,10 @@ def _receivers(site: Site) -> list[SecretVolume]:
     secrets = site.notify_secrets
     if len(secrets) > settings.MOUNTED_SECRETS:
         secrets = ("{{inputs.parameters.notifySecret}}",)
-    return _numbered("notify", NOTIFY_FOLDER, secrets)
+    return _secret_volumes("notify", NOTIFY_FOLDER, secrets)
 
 
-def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
+def _check_volumes(site: Site, verb: str) -> list[SecretVolume]:
     """Return the pod volumes that mount the Secrets of the health checks and preconditions.
 
     The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
@@ -248,33 +254,38 @@ def _of_checks(site: Site, verb: str) -> list[SecretVolume]:
     names = checks.secrets(site, of_checks=verb != "preflight")
     if site.enforced:  # so that heartbeats need no new export after `connect`
         names = sorted({*names, KUBECONFIGS})
-    volumes = _numbered("checks", SECRETS_FOLDER, names)
+    volumes = _secret_volumes("checks", SECRETS_FOLDER, names)
     if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
-        volumes.append(_secret("hosts", HOSTS_FOLDER, site.remediation.talos_secret))
+        volumes.append(_secret_volume("hosts", HOSTS_FOLDER, site.remediation.talos_secret))
     return volumes
 
 
-def _talos(site: Site) -> SecretVolume:
+def _talos_volume(site: Site) -> SecretVolume:
     """Return the volume with the Talos credentials.
 
     It is optional, because a cluster without one simply gets no remediation.
     """
-    return _secret("talos", TALOS_FOLDER, site.remediation.talos_secret)
+    return _secret_volume("talos", TALOS_FOLDER, site.remediation.talos_secret)
 
 
 def backstop_volumes(
     urls: Iterable[str], kubeconfigs: Iterable[str], talos: Iterable[str]
 ) -> list[EmptyDirVolume | SecretVolume]:
     """Return the volumes of a step of the backstop, given the names of its Secrets."""
-    credentials = [*_numbered("checks", SECRETS_FOLDER, kubeconfigs), *_numbered("talos", TALOS_FOLDER, talos)]
-    return [_tmp(), *_numbered("notify", NOTIFY_FOLDER, urls), *credentials]
+    credentials = [
+        *_secret_volumes("checks", SECRETS_FOLDER, kubeconfigs),
+        *_secret_volumes("talos", TALOS_FOLDER, talos),
+    ]
+    return [_tmp_volume(), *_secret_volumes("notify", NOTIFY_FOLDER, urls), *credentials]
 
 
-def _numbered(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
-    return [_secret(f"{prefix}-{number}", f"{folder}/{name}", name) for number, name in enumerate(secrets, start=1)]
+def _secret_volumes(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
+    return [
+        _secret_volume(f"{prefix}-{number}", f"{folder}/{name}", name) for number, name in enumerate(secrets, start=1)
+    ]
 
 
-def _secret(name: str, path: str, secret: str) -> SecretVolume:
+def _secret_volume(name: str, path: str, secret: str) -> SecretVolume:
     return SecretVolume(
         name=name, mount_path=path, read_only=True, secret_name=secret, default_mode=0o440, optional=True
     )

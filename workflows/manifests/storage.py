@@ -1,4 +1,8 @@
-"""The pod of a storage step."""
+"""The pod of a storage step.
+
+A storage step is a built-in hook that the config key `storage` adds around each machine. It reaches the workload
+cluster with up to two kubeconfigs: `reader` may only read, and `changer` may also change the storage system.
+"""
 
 from guards.exits import Exit
 from guards.shared import refusal
@@ -23,8 +27,8 @@ _KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest:
     """Return the template of a storage step, whose values arrive in the input parameter `encoded`.
 
-    A step that changes nothing does not get the kubeconfig that may. If a later step needs it, an init container
-    verifies it before the machine goes.
+    Only a step that changes the storage gets the `changer` kubeconfig. If a later step will need it, the step before
+    the machine verifies it in an init container, so that a broken kubeconfig is found while the machine still exists.
     """
     changer = storage_secret(hook.kind)
     verifies = phase is Phase.BEFORE_MACHINE and hook.later_changes
@@ -51,7 +55,7 @@ def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manif
         "container": container(phase.value, "reader", *(["changer"] if hook.changes else [])),
         "volumes": [
             {"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}},
-            *({"name": name, "secret": _own_key(secret)} for name, secret in secrets.items()),
+            *({"name": name, "secret": _cluster_key_source(secret)} for name, secret in secrets.items()),
         ],
     }
     if verifies:
@@ -75,6 +79,6 @@ def _output(name: str) -> Manifest:
     return {"parameters": [{"name": name, "valueFrom": {"path": f"{OUTPUTS}/{name}", "default": ""}}]}
 
 
-def _own_key(secret: str) -> Manifest:
+def _cluster_key_source(secret: str) -> Manifest:
     """Return a volume source with only this cluster's key. It is optional, so that the step can say what is missing."""
     return {"secretName": secret, "items": [{"key": _KEY, "path": _KEY}], "defaultMode": 0o440, "optional": True}

@@ -17,7 +17,7 @@ from workflows.manifests.metadata import Manifest
 from workflows.yamls import plain
 
 WIDTH = 120
-_SHORT = 32
+_SHORT_ITEM_WIDTH = 32
 """The width of a list item that shares its line with others."""
 _SETTINGS = frozenset({"image", "resources"})
 """Keys that are aliased however short they are, so that a change in the config file changes one line."""
@@ -29,6 +29,8 @@ _FLOW_OF_CONTROL = frozenset({"steps", "dag"})
 
 @dataclass
 class _Line:
+    """One line of YAML. `head` is the indentation with the key or dash. `anchor` is set once an alias needs it."""
+
     head: str
     value: str = ""
     anchor: str = ""
@@ -53,9 +55,14 @@ def as_text(manifest: Manifest) -> str:
 
 
 class _Writer:
-    """Remembers what it has written. Anchors are named after `owner`, the nearest name. Without one, none is set."""
+    """A writer of YAML lines that replaces a repeated entry with an alias of its first occurrence.
+
+    An anchor is named OWNER-KEY, such as `preflight-inputs`. The argument `owner` is the `name` of the nearest
+    enclosing mapping that has one. An empty `owner` turns anchors and aliases off for that part of the manifest.
+    """
 
     def __init__(self) -> None:
+        # By the JSON of a key and its value: the line that first had them, and the name for its anchor.
         self._written: dict[str, tuple[_Line, str]] = {}
         self._anchors: set[str] = set()
 
@@ -74,22 +81,22 @@ class _Writer:
         line = _Line(f"{indent}-")
         if _is_collection(item) and not _one_line(item, line.head):
             return _as_item(self.block(item, f"{indent}  ", owner), indent)
-        return self._filled(line, item, indent, owner)
+        return self._write_value(line, item, indent, owner)
 
     def _entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
         line = _Line(f"{indent}{_scalar(key, in_flow=False)}:")
         owner = "" if key in _FLOW_OF_CONTROL else owner
-        if key == "when" and isinstance(value, str) and (conditions := _conditions(value, line.head)):
+        if key == "when" and isinstance(value, str) and (conditions := _fold_condition(value, line.head)):
             return [_Line(line.head, ">-"), *(_Line(f"{indent}  {condition}") for condition in conditions)]
         identity = json.dumps([key, value], sort_keys=True)
         if owner and identity in self._written:
             return [_Line(line.head, f"*{self._anchor(*self._written[identity])}")]
-        lines = self._filled(line, value, indent, owner)
+        lines = self._write_value(line, value, indent, owner)
         if owner and (len(lines) > 1 or key in _SETTINGS):
             self._written[identity] = line, re.sub(r"[^\w-]", "-", f"{owner}-{key}", flags=re.ASCII)
         return lines
 
-    def _filled(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
+    def _write_value(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
         """Put the value, or its start, on `line`. Return that line and those below it."""
         if isinstance(value, str) and _fits_a_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
@@ -97,12 +104,13 @@ class _Writer:
         line.value = _one_line(value, line.head) if _is_collection(value) else _scalar(value, in_flow=False)
         if line.value:
             return [line]
-        if isinstance(value, list) and all(0 < len(_flow(item)) <= _SHORT for item in value):
+        if isinstance(value, list) and all(0 < len(_flow(item)) <= _SHORT_ITEM_WIDTH for item in value):
             line.value = "["
             return [line, *_rows(value, f"{indent}  ")]
         return [line, *self.block(value, indent if isinstance(value, list) else f"{indent}  ", owner)]
 
     def _anchor(self, line: _Line, name: str) -> str:
+        """Return the anchor of an earlier line. If it has none yet, give it `name`, with a number if that is taken."""
         if not line.anchor:
             candidates = chain([name], (f"{name}-{number}" for number in count(2)))
             line.anchor = next(candidate for candidate in candidates if candidate not in self._anchors)
@@ -126,7 +134,7 @@ def _rows(items: list[Any], indent: str) -> Iterator[_Line]:
     yield _Line(f"{indent}{row.removesuffix(', ')}]")
 
 
-def _conditions(when: str, head: str) -> list[str]:
+def _fold_condition(when: str, head: str) -> list[str]:
     """Return a long condition as the lines of a folded scalar, or nothing if it stays on one line."""
     is_foldable = when.isprintable() and when == " ".join(when.split())
     return re.split(r" (?=&& )", when) if is_foldable and len(f"{head} {when}") > WIDTH and " && " in when else []

@@ -1,4 +1,13 @@
-"""Turn a hook's Argo template into that of its trial: the same pod, in which none of the user's commands runs."""
+"""Turn a hook's Argo template into that of its trial: the same pod, in which none of the user's commands runs.
+
+A trial shows that the image can be pulled and that the Secrets and volumes exist, before a machine depends on the hook.
+Its `Method` depends on the hook:
+
+- IMPORTS: a Python script is replaced by a program that only looks for the modules that the script imports.
+- STARTED: any other command is replaced by a program that exits at once.
+- CALLED: as the one exception, a drill does run a hook that has `drill: true`.
+- OPAQUE: the template cannot be rewritten safely, so it gets no trial.
+"""
 
 import ast
 import json
@@ -13,9 +22,9 @@ from workflows.manifests.metadata import Manifest
 from workflows.manifests.pod_security import container_context
 from workflows.site import Site
 
-_DROPPED = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
+_DROPPED_KEYS = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
 """A trial is not repeated, takes no lock that a hook may need, and stores nothing that a hook may find."""
-_RUNS_CODE = ("command", "args", "source", "lifecycle", "livenessProbe", "readinessProbe", "startupProbe")
+_CODE_KEYS = ("command", "args", "source", "lifecycle", "livenessProbe", "readinessProbe", "startupProbe")
 _PATCHES_CODE = re.compile(r"command|args|lifecycle|Probe|\bimage\b|\{\{")
 _ONLY_IN_A_RUN = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
 """Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
@@ -26,16 +35,16 @@ _INSTALLS = re.compile(r"sys\.path|addsitedir|\bpip\b")
 _CONDITIONAL = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
 
 _VOLUME = "capi-rollout-trial"
-_NOTHING = "/var/run/capi-rollout-trial/nothing"
-_COPY = f"""\
+_NO_OP = "/var/run/capi-rollout-trial/nothing"
+_INSTALL_NO_OP = f"""\
 import shutil
 loader = next(line.split()[-1] for line in open("/proc/self/maps") if "/ld-" in line)
-shutil.copy(loader, "{_NOTHING}")
+shutil.copy(loader, "{_NO_OP}")
 """
 """Provides a program that runs in any image, also one without a shell: glibc's loader needs no library."""
 MODULES = "CAPI_ROLLOUT_TRIAL_MODULES"
 """The variable with the modules to find. They are not in the program, so that the export has only one copy of it."""
-_FIND = f"""\
+_FIND_MODULES = f"""\
 import importlib.machinery, importlib.util, os, sys
 
 
@@ -62,13 +71,16 @@ if missing:
 
 
 def trial_of(site: Site, hook: Manifest, *, called: bool) -> tuple[Method, Manifest]:
-    """Return how a hook is tried, and the trial's template without a name. It is empty if there is no trial."""
-    method, trial = _trial_of(site, hook, called)
+    """Return how a hook is tried, and the trial's template without a name. It is empty if there is no trial.
+
+    With `called`, the trial keeps the hook's own command.
+    """
+    method, trial = _build_trial(site, hook, called)
     return (Method.OPAQUE, {}) if _ONLY_IN_A_RUN.search(json.dumps(trial)) else (method, trial)
 
 
-def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifest]:
-    text = json.dumps({key: value for key, value in hook.items() if key not in _DROPPED})
+def _build_trial(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifest]:
+    text = json.dumps({key: value for key, value in hook.items() if key not in _DROPPED_KEYS})
     text = re.sub(r"\{\{ *retries *\}\}", "0", text)
     trial: Manifest = json.loads(text)
     if called:
@@ -76,18 +88,18 @@ def _trial_of(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifes
         return Method.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
     if not trial.keys() & {"script", "container", "containerSet"} or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
         return Method.OPAQUE, {}
-    others = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
-    if (modules := _modules(trial)) is not None:
-        script = {key: value for key, value in trial["script"].items() if key not in _RUNS_CODE}
+    idle_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
+    if (modules := _required_modules(trial)) is not None:
+        script = {key: value for key, value in trial["script"].items() if key not in _CODE_KEYS}
         env = [*script.get("env", []), {"name": MODULES, "value": " ".join(modules)}]
-        trial["script"] = script | {"command": trial["script"]["command"], "env": env, "source": _FIND}
+        trial["script"] = script | {"command": trial["script"]["command"], "env": env, "source": _FIND_MODULES}
     elif "containerSet" in trial:
         trial["containerSet"].pop("retryStrategy", None)
-        others += trial["containerSet"]["containers"]
+        idle_containers += trial["containerSet"]["containers"]
     else:
-        others.append(trial.get("script") or trial["container"])
-    if others:
-        _do_nothing(site, trial, others)
+        idle_containers.append(trial.get("script") or trial["container"])
+    if idle_containers:
+        _replace_commands(site, trial, idle_containers)
     trial.get("script", {}).setdefault("source", "# not run")
     _drop_unused_values(trial)
     return Method.STARTED if modules is None else Method.IMPORTS, trial
@@ -100,8 +112,9 @@ def _drop_unused_values(trial: Manifest) -> None:
     """
     main = trial.get("container") or trial.get("script", {})
     if "env" in main and "$(" not in json.dumps(trial):
-        main["env"] = [variable for variable in main["env"] if not _is_a_value(variable)]
+        main["env"] = [variable for variable in main["env"] if not _carries_hook_value(variable)]
     used = _INPUT.findall(json.dumps(trial))
+    # An empty name stands for an expression that may read any input, so all inputs must stay then.
     if all(used) and (declared := trial.get("inputs", {}).get("parameters")):
         kept = [parameter for parameter in declared if parameter.keys() != {"name"} or parameter["name"] in used]
         trial["inputs"]["parameters"] = kept
@@ -110,7 +123,7 @@ def _drop_unused_values(trial: Manifest) -> None:
             owner.pop(key, None)
 
 
-def _is_a_value(variable: Manifest) -> bool:
+def _carries_hook_value(variable: Manifest) -> bool:
     return str(variable["name"]).startswith("ROLLOUT_") and str(variable.get("value")).startswith("{{inputs.")
 
 
@@ -124,27 +137,28 @@ def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
     return tuple(pairs)
 
 
-def _do_nothing(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
-    mount = {"name": _VOLUME, "mountPath": _NOTHING.rpartition("/")[0]}
+def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
+    """Make these containers run the no-op program, and add the init container that puts it on a shared volume."""
+    mount = {"name": _VOLUME, "mountPath": _NO_OP.rpartition("/")[0]}
     for container in containers:
-        for key in (*_RUNS_CODE, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount
+        for key in (*_CODE_KEYS, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount
             container.pop(key, None)
-        container["command"] = [_NOTHING, "--version"]
+        container["command"] = [_NO_OP, "--version"]
         container["volumeMounts"] = [*container.get("volumeMounts", []), dict(mount)]
-    provider = {
+    installer = {
         "name": _VOLUME,
         "image": site.image.reference,
         "imagePullPolicy": "IfNotPresent",
-        "command": ["python", "-c", _COPY],
+        "command": ["python", "-c", _INSTALL_NO_OP],
         "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
         "securityContext": container_context(),
         "volumeMounts": [mount],
     }
-    trial["initContainers"] = [provider, *trial.get("initContainers", [])]
+    trial["initContainers"] = [installer, *trial.get("initContainers", [])]
     trial["volumes"] = [*trial.get("volumes", []), {"name": _VOLUME, "emptyDir": {}}]
 
 
-def _modules(template: Manifest) -> list[str] | None:
+def _required_modules(template: Manifest) -> list[str] | None:
     """Return the modules that a Python script needs. None if it is not one, or may get some only when it runs."""
     script = template.get("script", {})
     plain = _PYTHON.fullmatch(" ".join(script.get("command", []))) and not script.get("args")

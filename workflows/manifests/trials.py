@@ -1,4 +1,9 @@
-"""The Argo templates that try the hooks and the talosctl sidecar, in a drill and before a run's first permit."""
+"""The Argo templates that try the hooks and the talosctl sidecar, in a drill and before a run's first permit.
+
+A *trial* starts a hook's pod, normally without the hook's command (see `trial_pods`). The template `trials` runs two
+things in parallel: `try`, a DAG with one task for each trial, and `verdict`, a pod that watches the tasks and explains
+their failures. The input `call` names the trials that apply to the run's cluster.
+"""
 
 from collections.abc import Iterator
 
@@ -38,8 +43,11 @@ OF_THE_SIDECAR = pasted(f"toBase64(toJson(sprig.dict('{SIDECAR}', sprig.dict()))
 
 
 def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifest]:
-    """Return the template `trials` and all that it calls. `built` are the templates of the hooks to try."""
-    tried = list(_of_hooks(site, {manifest["name"]: manifest for manifest in built}, drill))
+    """Return the template `trials` and all that it calls. `built` are the templates of the hooks to try.
+
+    `drill` says that they are for the drill's WorkflowTemplate, in which hooks with `drill: true` are really called.
+    """
+    tried = list(_hook_trials(site, {manifest["name"]: manifest for manifest in built}, drill))
     account = DRILLER if drill else RUNNER
     trials = [trial for trial, _, _ in tried]
     pods = [template for _, _, template in tried if template]
@@ -49,16 +57,16 @@ def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifes
     if reference := talosctl.image(site):
         sidecar = Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST)
         trials.append(sidecar)
-        pods.append(_named(sidecar, _of_the_sidecar(site, reference, account)))
+        pods.append(_with_name_and_timeout(sidecar, _sidecar_trial(site, reference, account)))
         tasks.append({"name": SIDECAR, "template": sidecar.template, "when": pasted(f"'{SIDECAR}' in {CALLS}")})
-    call = {"parameters": [{"name": CALL}]}
-    passed = {"arguments": {"parameters": [{"name": CALL, "value": forwarded(CALL)[CALL]}]}}
-    steps = [{"name": VERDICT, "template": VERDICT, **passed}]
+    call_input = {"parameters": [{"name": CALL}]}
+    call_argument = {"arguments": {"parameters": [{"name": CALL, "value": forwarded(CALL)[CALL]}]}}
+    steps = [{"name": VERDICT, "template": VERDICT, **call_argument}]
     if tasks:
-        steps.append({"name": TRY, "template": TRY, **passed, "continueOn": {"failed": True, "error": True}})
-        pods.insert(0, {"name": TRY, "inputs": call, "dag": {"failFast": False, "tasks": tasks}})
-    both = {"name": TRIALS, "inputs": call, "failFast": False, "steps": [steps]}
-    return [names_first(manifest) for manifest in (both, pinned_step(_verdict(site, trials, drill), account), *pods)]
+        steps.append({"name": TRY, "template": TRY, **call_argument, "continueOn": {"failed": True, "error": True}})
+        pods.insert(0, {"name": TRY, "inputs": call_input, "dag": {"failFast": False, "tasks": tasks}})
+    root = {"name": TRIALS, "inputs": call_input, "failFast": False, "steps": [steps]}
+    return [names_first(manifest) for manifest in (root, pinned_step(_verdict(site, trials, drill), account), *pods)]
 
 
 def longest(templates: list[Manifest]) -> int:
@@ -71,14 +79,15 @@ def _is_before_machine(trial: Trial) -> bool:
     return trial.name.startswith(Phase.BEFORE_MACHINE.template)
 
 
-def _of_hooks(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[tuple[Trial, Hook, Manifest]]:
+def _hook_trials(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[tuple[Trial, Hook, Manifest]]:
+    """Yield each hook's trial, the hook, and the trial's template, which is empty if the hook cannot be tried."""
     if not built:
         return
     listed = []
     for phase in Phase:
         listed += [(phase, hook) for hook in site.hooks_in(phase)]
     for phase, hook in listed:
-        real = built[phase.template_of(hook.name)]
+        hook_template = built[phase.template_of(hook.name)]
         template: Manifest
         if hook.template_ref:
             method = Method.REFERENCE
@@ -87,15 +96,18 @@ def _of_hooks(site: Site, built: dict[str, Manifest], drill: bool) -> Iterator[t
             method = Method.STORAGE
             template = storage.trial(site, phase, hook, ENCODED)
         else:
-            method, template = trial_of(site, real, called=drill and hook.drill)
+            method, template = trial_of(site, hook_template, called=drill and hook.drill)
         seconds = hook.seconds if method is Method.CALLED else min(hook.seconds, LONGEST)
         title = f"{phase} {hook.name}" if method is Method.STORAGE else f"{phase} hook {hook.name}"
         trial = Trial(trial_name(phase, hook.name), title, method, seconds, secret_keys(template))
-        yield trial, hook, template and _named(trial, template)
+        yield trial, hook, template and _with_name_and_timeout(trial, template)
 
 
-def _named(trial: Trial, template: Manifest) -> Manifest:
-    """Return the template with its name, label and timeout. With a retry strategy, Argo would not apply that."""
+def _with_name_and_timeout(trial: Trial, template: Manifest) -> Manifest:
+    """Return a trial's template with its name, label and timeout.
+
+    The template must have no retry strategy, because Argo would then not apply the timeout.
+    """
     metadata = template.get("metadata", {})
     return template | {
         "name": trial.template,
@@ -110,7 +122,12 @@ def _is_after_machine(trial: Trial) -> bool:
 
 
 def _task(trial: Trial, hook: Hook, template: Manifest, before: list[str], storage_steps: list[str]) -> Manifest:
-    """Return a trial's task. An `afterMachine` hook that is called gets the result of one of those in `before`."""
+    """Return the DAG task of a trial.
+
+    Most trials are independent. But if a drill calls an `afterMachine` hook, the task waits for the called
+    `beforeMachine` hooks (`before`), and gets the result of one of them as `prepared`, as in a run. With
+    `afterStorage`, it also waits for the trials in `storage_steps`.
+    """
     earlier = before + storage_steps if hook.after_storage else before
     if not (earlier and trial.method is Method.CALLED and _is_after_machine(trial)):
         return step_of(hook, template, trial.name)
@@ -130,7 +147,7 @@ def _has_ended(task: str) -> str:
 
 
 @isolated
-def _of_the_sidecar(site: Site, reference: str, account: str) -> Manifest:
+def _sidecar_trial(site: Site, reference: str, account: str) -> Manifest:
     step = _manifest(script(site, VERDICT, []))
     step["script"] |= {"command": ["python"], "source": "pass"}
     pins = {"serviceAccountName": account, "automountServiceAccountToken": True, "daemon": False}

@@ -41,10 +41,10 @@ class UserFiles:
         function = self.attribute(location)
         module = self._module(location.rpartition(":")[0])
         try:
-            with _surroundings(module, self._image):
+            with _user_environment(module, self._image):
                 return function(argument)
         except (Exception, SystemExit) as error:
-            where = _where(error, Path(str(module.__file__)))
+            where = _error_location(error, Path(str(module.__file__)))
             raise Unusable(
                 f"{where} raised {type(error).__name__}: {printable(str(error), 400)}", "fix the function"
             ) from error
@@ -52,11 +52,11 @@ class UserFiles:
     def _module(self, file: str) -> ModuleType:
         path = (self._folder / file).absolute()
         if path not in self._modules:
-            self._modules[path] = _imported(path, self._image)
+            self._modules[path] = _import_file(path, self._image)
         return self._modules[path]
 
 
-def _imported(path: Path, image: str) -> ModuleType:
+def _import_file(path: Path, image: str) -> ModuleType:
     try:
         source = read_limited(path)
     except OSError as error:
@@ -66,10 +66,10 @@ def _imported(path: Path, image: str) -> ModuleType:
     module.__file__ = str(path)
     linecache.cache.pop(str(path), None)
     try:
-        with _surroundings(module, image):
+        with _user_environment(module, image):
             exec(compile(source, path, "exec", dont_inherit=True), vars(module))  # noqa: S102 - leaves no __pycache__
     except (Exception, SystemExit) as error:
-        where = _where(error, path)
+        where = _error_location(error, path)
         advice = "fix the file; imports that only the pod needs belong inside the function"
         if isinstance(error, ImportError):
             advice += ", with @script(image=...) if the step image lacks them"
@@ -79,13 +79,15 @@ def _imported(path: Path, image: str) -> ModuleType:
     return module
 
 
-def _where(error: BaseException, path: Path) -> str:
+def _error_location(error: BaseException, path: Path) -> str:
+    """Return FILE:LINE of the innermost frame in the user's file, or only the file if the traceback has none."""
     lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]
     return f"{path}:{lines[-1]}" if lines else str(path)
 
 
 @contextmanager
-def _surroundings(module: ModuleType, image: str) -> Iterator[None]:
+def _user_environment(module: ModuleType, image: str) -> Iterator[None]:
+    """Set up the process-wide state in which user code runs, for one thread at a time. Its output goes to stderr."""
     folder = Path(str(module.__file__)).parent
     with _IMPORTING, _fresh_hera(image), _as_a_script(module, folder), redirect_stdout(sys.stderr):
         yield

@@ -26,10 +26,15 @@ class GatedDelete:
     service_account: str
     """The provider's ServiceAccount, as NAMESPACE/NAME."""
     hook: str
+    """The annotation of the provider's pre-terminate hook on a Machine."""
     remediates_itself: bool
+    """Whether the provider also deletes the Machines that a MachineHealthCheck finds unhealthy."""
 
     def expression(self, clusters: str) -> str:
-        """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down."""
+        """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down.
+
+        `clusters` is the CEL condition that selects the clusters with this provider.
+        """
         clauses = [
             clusters,
             f"request.userInfo.username == 'system:serviceaccount:{self.service_account.replace('/', ':')}'",
@@ -42,10 +47,11 @@ class GatedDelete:
 
 
 def provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
-    alike: dict[GatedDelete, list[str]] = {}
+    """Return a CEL expression that matches a gated DELETE in any cluster. Equal providers share one clause."""
+    clusters_by_gate: dict[GatedDelete, list[str]] = {}
     for delete in deletes:
-        alike.setdefault(replace(delete, cluster=""), []).append(delete.cluster)
-    return "\n|| ".join(gate.expression(is_one_of(names, clusters)) for gate, names in alike.items())
+        clusters_by_gate.setdefault(replace(delete, cluster=""), []).append(delete.cluster)
+    return "\n|| ".join(gate.expression(is_one_of(names, clusters)) for gate, names in clusters_by_gate.items())
 
 
 def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
@@ -61,6 +67,10 @@ def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
 
 
 def or_exempt(pools: Sequence[str]) -> str:
+    """Return the clause that is appended to the variable `open` to admit every removal in the exempt pools.
+
+    Each pool is given as CLUSTER/control-plane or CLUSTER/workers/NAME.
+    """
     listed = "[{}]".format(", ".join(f"'{pool}'" for pool in pools))
     return f"""\
 // Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
@@ -70,13 +80,17 @@ def or_exempt(pools: Sequence[str]) -> str:
 
 
 def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
-    """Return a CEL expression that matches the start of an in-place update in one of the gated control planes."""
+    """Return a CEL expression that matches the start of an in-place update in one of the gated control planes.
+
+    `control_planes` maps a cluster to the kind of its control plane. The expression looks that kind up in a CEL map. In
+    a large fleet, the most common kind becomes the default of the lookup, which keeps the map short.
+    """
     kinds = {cluster: control_planes.get(cluster, "") for cluster in clusters}
-    usual = ""
+    default_kind = ""
     if len(clusters) > SPELLED_OUT:
-        usual = Counter(kinds.values()).most_common(1)[0][0]
-    unusual = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != usual)
-    owner = f"{{{unusual}}}[?variables.cluster].orValue('{usual}/')" if unusual else f"'{usual}/'"
+        default_kind = Counter(kinds.values()).most_common(1)[0][0]
+    entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)
+    owner = f"{{{entries}}}[?variables.cluster].orValue('{default_kind}/')" if entries else f"'{default_kind}/'"
     return f"""\
 // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
 variables.pools.exists(pool, pool.startsWith({owner}))

@@ -57,6 +57,7 @@ if hint and not paused and (%s) then
 end
 return result
 """
+"""Lua that appends a hint to the result of `check()`. Its placeholders are the hint and when to show it."""
 _ROLLING_OUT = 'conditions.RollingOut == "True"'
 _SURPLUS = "(status.replicas or 0) > (obj.spec.replicas or 1)"
 _PENDING = {
@@ -96,27 +97,32 @@ def checks(site: Site) -> dict[Kind, str]:
 
 
 def _with_hints(site: Site, kind: Kind, check: str) -> str:
+    """Wrap a Lua health check, so that its message says how to start a run while the gate holds machines.
+
+    The original check becomes the Lua function `check`. The hint is added only for a pool in enforce mode that has
+    machines left to remove, and is neither paused nor exempt.
+    """
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
-    function = f"local function check()\n{indent(check, '  ')}end\n"
+    definitions = f"local function check()\n{indent(check, '  ')}end\n"
     pending = _PENDING.get(kind, f"{_ROLLING_OUT} or {_SURPLUS}")
-    if scope is Scope.WORKERS and (held := _held(site)):
-        function += held
+    if scope is Scope.WORKERS and (held := _held_pools_table(site)):
+        definitions += held
         pending = f"{pending} or {_SURPLUS} and is_held(held[{_CLUSTER}] or held.any, obj.metadata.name)"
-    if exempt := _exempt(site, scope):
-        function += f"local exempt = {{\n{exempt}}}\n"
+    if exempt := _exempt_pool_entries(site, scope):
+        definitions += f"local exempt = {{\n{exempt}}}\n"
         name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
         pending = f'not exempt[{_CLUSTER} .. "/" .. {name}] and ({pending})'
     if len(site.enforced) > LISTED:
         hint = _hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
-        return function + _ADD_HINT % (f'cluster and "If this cluster is in enforce mode: {hint}"', pending)
+        return definitions + _ADD_HINT % (f'cluster and "If this cluster is in enforce mode: {hint}"', pending)
     hints = ""
     for cluster in site.enforced:
         hint = _hint(site, cluster.namespace, cluster.name, scope)
         hints += f'  ["{cluster.namespace}/{cluster.name}"] = {json.dumps(hint)},\n'
-    return f"local hints = {{\n{hints}}}\n{function}{_ADD_HINT % (_LOOKUP, pending)}"
+    return f"local hints = {{\n{hints}}}\n{definitions}{_ADD_HINT % (_LOOKUP, pending)}"
 
 
-def _held(site: Site) -> str:
+def _held_pools_table(site: Site) -> str:
     """Return Lua that defines the pools whose scale-down `protect: strict` holds, by cluster. Empty if none."""
     by_cluster = {f"{cluster.namespace}/{cluster.name}": strict.held_pools(site, cluster) for cluster in site.enforced}
     if not any(by_cluster.values()):
@@ -131,7 +137,7 @@ def _held(site: Site) -> str:
     return f"local held = {{\n{rows}}}\n{_IS_HELD}"
 
 
-def _exempt(site: Site, scope: Scope) -> str:
+def _exempt_pool_entries(site: Site, scope: Scope) -> str:
     """Return Lua table entries for the pools that are exempt from the gate, keyed by NAMESPACE/CLUSTER/POOL.
 
     POOL is empty for a control plane.

@@ -18,6 +18,12 @@ CRD_FILE = "gate-crd.yaml"
 PERMITS_FILE = "gate-permits.yaml"
 POLICY_FILE = "gate-policy.yaml"
 
+# The Argo CD sync waves, in the order in which they are applied.
+_CRD_WAVE = -6
+_PERMIT_WAVE = -5
+_POLICY_WAVE = -4
+_BINDING_WAVE = -3
+
 _ADMISSION = "admissionregistration.k8s.io/v1"
 _POLICY = "ValidatingAdmissionPolicy"
 _BINDING = "ValidatingAdmissionPolicyBinding"
@@ -34,10 +40,10 @@ def files(site: Site) -> dict[str, list[Manifest]]:
     """Return the admission gate's manifests, keyed by file name. Empty if no cluster is in enforce mode."""
     if not site.enforced:
         return {}
-    gated = dict.fromkeys(cluster.namespace for cluster in site.enforced)
-    policies = [_policy(site, namespace) for namespace in gated]
+    gated_namespaces = dict.fromkeys(cluster.namespace for cluster in site.enforced)
+    policies = [_policy(site, namespace) for namespace in gated_namespaces]
     policies += map(_binding, site.enforced)
-    for namespace in gated:
+    for namespace in gated_namespaces:
         policies += protecting(site, namespace)
     return {
         CRD_FILE: [definition()],
@@ -52,7 +58,7 @@ def definition() -> Manifest:
     It deliberately has no clusterctl label. That label would make `clusterctl move` delete RolloutPermits that the
     admission policy still needs.
     """
-    head = _metadata(crd.NAME, -6, _NEVER_PRUNED)
+    head = _metadata(crd.NAME, _CRD_WAVE, _NEVER_PRUNED)
     return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", head, spec=crd.spec())
 
 
@@ -61,7 +67,7 @@ def permit(site: Site, cluster: Cluster) -> Manifest:
 
     With `protect`, its metadata also holds the limits of a scale-down, and the exempt and the held pools.
     """
-    head = _metadata(permit_name(cluster.name), -5, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
+    head = _metadata(permit_name(cluster.name), _PERMIT_WAVE, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
     head |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
     if site.protects(cluster):
         head["labels"][protection.BUDGET_LABEL] = str(strict.budget(site, cluster))
@@ -84,15 +90,15 @@ def protecting(site: Site, namespace: str) -> list[Manifest]:
     if not clusters:
         return []
     run_namespace = site.argo.namespace
-    scale = protection.scale_name(namespace)
+    scale_name = protection.scale_name(namespace)
     holds = _holds_scale_downs(site, namespace)
     core = site.cluster_api_user
     policies = {
         protection.policy_name(namespace): protection.spec(run_namespace, namespace, clusters, core, holds=holds),
-        scale: protection.scale_spec(run_namespace, namespace, holds=holds),
+        scale_name: protection.scale_spec(run_namespace, namespace, holds=holds),
     }
     bindings = {protection.binding_name(namespace, name): protection.binding_spec(namespace, name) for name in clusters}
-    bindings[scale] = protection.scale_binding_spec(namespace)
+    bindings[scale_name] = protection.scale_binding_spec(namespace)
     if strict_clusters := [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]:
         policies[deletion.name(namespace)] = deletion.spec(namespace, strict_clusters)
         bindings[deletion.name(namespace)] = deletion.binding_spec(namespace)
@@ -100,8 +106,8 @@ def protecting(site: Site, namespace: str) -> list[Manifest]:
         policies[namespaces.name(namespace)] = namespaces.spec(namespace)
         bindings[namespaces.name(namespace)] = namespaces.binding_spec(namespace)
     return [
-        *(manifest(_ADMISSION, _POLICY, _metadata(name, -4), spec=spec) for name, spec in policies.items()),
-        *(manifest(_ADMISSION, _BINDING, _metadata(name, -3), spec=spec) for name, spec in bindings.items()),
+        *(manifest(_ADMISSION, _POLICY, _metadata(name, _POLICY_WAVE), spec=spec) for name, spec in policies.items()),
+        *(manifest(_ADMISSION, _BINDING, _metadata(name, _BINDING_WAVE), spec=spec) for name, spec in bindings.items()),
     ]
 
 
@@ -116,10 +122,11 @@ def _policy(site: Site, namespace: str) -> Manifest:
     gated = list(filter(None, deletes))
     holds = _holds_scale_downs(site, namespace)
     spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt, holds=holds)
-    return manifest(_ADMISSION, _POLICY, _metadata(policy_name(namespace), -4), spec=spec)
+    return manifest(_ADMISSION, _POLICY, _metadata(policy_name(namespace), _POLICY_WAVE), spec=spec)
 
 
 def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
+    """Return how to gate a control plane whose provider begins a removal with a DELETE. None for any other."""
     adapter = site.adapter_of(cluster)
     account = site.service_account_of(cluster)
     if not (adapter and account and isinstance(adapter.gate, DeleteGate)):
@@ -128,7 +135,7 @@ def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
 
 
 def _binding(cluster: Cluster) -> Manifest:
-    head = _metadata(binding_name(cluster.namespace, cluster.name), -3)
+    head = _metadata(binding_name(cluster.namespace, cluster.name), _BINDING_WAVE)
     spec = policy.binding_spec(cluster.namespace, cluster.name)
     return manifest(_ADMISSION, _BINDING, head, spec=spec)
 

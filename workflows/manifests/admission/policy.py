@@ -80,7 +80,8 @@ def _variables(
     terms = variables.REQUEST | variables.CLOCK | variables.PERMISSION
     terms["startsUpdate"] = by_cluster.starts_update(control_planes, clusters) if control_planes else "false"
     if holds:
-        in_a_rollout = terms.pop("removesWorker")  # it moves behind `held`, to which it will refer
+        # A variable can refer only to earlier ones, so `removesWorker` must move behind `held`.
+        in_a_rollout = terms.pop("removesWorker")
         terms["held"] = variables.IS_HELD
         terms["removesWorker"] = f"{in_a_rollout}\n{variables.OR_SCALES_DOWN}"
     if exempt:
@@ -92,12 +93,14 @@ def _validations(
     run_namespace: str, namespace: str, clusters: Sequence[str], deletes: Sequence[GatedDelete]
 ) -> list[Manifest]:
     def held(expression: str, step: str, scope: Scope, why: str = "' + variables.lapsed + '") -> Manifest:
+        """Return a validation whose rejection says that `step` needs a permit. `why` is spliced into the CEL text."""
         command = submit_command(run_namespace, namespace, "' + variables.cluster + '", scope)
         message = f"'held by capi-rollout until a run permits {step}.{why} If no run is active: {command}'"
         return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
     probe = dict(validations.PROBE)
-    if deletes:  # the answer tells a run that this policy is the right one for its provider
+    if deletes:
+        # From the rejection of its probe, a run learns whether the installed policy gates its provider's DELETE.
         gated = by_cluster.is_one_of([delete.cluster for delete in deletes], clusters)
         probe["messageExpression"] += f" + ({gated} ? '{GATES_DELETE}' : '')"
     rules = [

@@ -50,7 +50,7 @@ _SAME_CLUSTER = {
     "expression": f"('{CLUSTER_LABEL}=' + {_CLUSTER}) in oldObject.?status.?selector.orValue('').split(',')",
 }
 
-_OF_A_POOL = {
+_POOL_VARIABLES = {
     "cluster": _CLUSTER,
     "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
     "overrides": """\
@@ -74,11 +74,11 @@ variables.clusterOpen || variables.pools.all(pool, pool in variables.overrides
 // Machines that are still being deleted count, so quick small steps add up.
 oldObject.?status.?replicas.orValue(variables.before)""",
 }
-_STRICT = {
+_STRICT_VARIABLES = {
     "held": IS_HELD,
     "step": f"int(params.metadata.labels['{STEP_LABEL}'])",
 }
-_OF_A_TOPOLOGY = {
+_TOPOLOGY_VARIABLES = {
     "entries": "oldObject.?spec.?topology.?workers.?machineDeployments.orValue([])",
     "settled": """\
 // The Cluster has no more workers than its topology lists. At v1beta1 the count is below status.v1beta2.
@@ -172,13 +172,13 @@ def spec(
     entry = _text("variables.dropped[0].name")
     dropped = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
     validations = [
-        *_scale_down(run_namespace, namespace, holds=holds),
+        *_scale_down_validations(run_namespace, namespace, holds=holds),
         _denial(_DELETE, deleted, run_namespace, namespace, _POOL_TEXT),
         _denial(_TOPOLOGY, dropped, run_namespace, namespace, generated_name(namespace, _CLUSTER_TEXT, entry)),
         _PROBE,
     ]
     match = policy.match(namespace, clusters) | {"resourceRules": rules}
-    variables = _OF_A_POOL | _OF_A_TOPOLOGY | {"teardown": teardown} | (_STRICT if holds else {})
+    variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": teardown} | (_STRICT_VARIABLES if holds else {})
     return _spec(match, _NOT_DELETING, variables, validations)
 
 
@@ -189,8 +189,8 @@ def scale_spec(run_namespace: str, namespace: str, *, holds: bool = False) -> Ma
     """
     rules = [policy.rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
     match = policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": rules}
-    variables = _OF_A_POOL | (_STRICT if holds else {})
-    return _spec(match, _SAME_CLUSTER, variables, list(_scale_down(run_namespace, namespace, holds=holds)))
+    variables = _POOL_VARIABLES | (_STRICT_VARIABLES if holds else {})
+    return _spec(match, _SAME_CLUSTER, variables, list(_scale_down_validations(run_namespace, namespace, holds=holds)))
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
@@ -225,7 +225,8 @@ _CLUSTER_TEXT = _text("variables.cluster")
 _POOL_TEXT = _text("variables.pools[0].split('/')[1]")
 
 
-def _scale_down(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[Manifest]:
+def _scale_down_validations(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[Manifest]:
+    """Yield the validations that limit a scale-down. `holds` adds the limit of `protect: strict`."""
     pool = _text("variables.pools[0].replace('/', ' ')")
     machines = _text("variables.machines")
     seen = f"{pool} has {machines} machines, and scaling it to {_text('variables.after')} removes more than"
@@ -244,6 +245,7 @@ def _scale_down(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[
 
 
 def _denial(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
+    """Return a validation whose rejection gives the cause, and the command that lifts the pool's protection."""
     command = f"{open_command(namespace, _CLUSTER_TEXT, pool)} --namespace {run_namespace}"
     message = f"'protected by capi-rollout: {cause}. {_ALSO_UNGATED}. To allow it: {command}'"
     return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
