@@ -143,7 +143,8 @@ def _sources(watched: _Events) -> dict[str, dict[str, events.ControlPlaneGenerat
 def _event_source(site: Site, name: str, resources: dict[str, events.ControlPlaneGeneration]) -> Manifest:
     """Return an EventSource that watches the control planes in the Clusters' namespaces."""
     return events.EventSource(
-        # After the Sensor, which misses earlier events. Argo CD does not wait for it to subscribe.
+        # The Sensor misses events that are sent before it subscribes, so the EventSource is in a later sync wave.
+        # This only narrows the gap, because Argo CD does not wait for the subscription.
         metadata=metadata(name, site.trigger_namespace, annotations={SYNC_WAVE: "2"}),
         spec=events.EventSourceSpec(
             event_bus_name=site.events.event_bus.name,
@@ -182,7 +183,8 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
 
     Its sync wave makes Argo CD wait for it before applying the Sensor.
     """
-    # In the wave of the Roles: a Degraded bus fails the sync, and `submit` must work without it.
+    # The bus shares wave 0 with the Roles. In an earlier wave, a Degraded bus would fail the sync before the Roles are
+    # applied, and `submit` would not work either.
     volume = events.Persistence(volume_size=jetstream.volume_size) if jetstream.volume_size else None
     servers = events.RestrictedJetStream if jetstream.restricted else events.JetStream
     return events.EventBus(
@@ -218,6 +220,7 @@ def _resource_watch(namespace: str, adapter: Adapter) -> events.ControlPlaneGene
 
 
 def _dependency(event: str, source: str, adapter: Adapter, untriggered: Sequence[str]) -> events.Dependency:
+    """Return the Sensor's subscription to one event. Its filter drops the clusters in `untriggered`."""
     without_trigger = ""
     for name in untriggered:  # a Kubernetes name, so it needs no escaping
         if adapter.labelled:

@@ -27,9 +27,9 @@ from guards.shared.stages import NOT_TERMINATED
 from guards.shared.trials import DRILL, ROWS, SIDECAR, TRIALS
 from workflows.manifests import captions, ending, hooks, scopes, steps, talosctl, trials
 from workflows.manifests.arguments import arguments
-from workflows.manifests.assembly import assembled
+from workflows.manifests.assembly import assemble
 from workflows.manifests.customize import customized
-from workflows.manifests.expressions import TOLERATED, all_of, has_not_failed, output_of, pasted
+from workflows.manifests.expressions import TOLERATED, all_of, as_tag, has_not_failed, output_of
 from workflows.manifests.isolated import Step, Steps, WorkflowTemplate, isolated
 from workflows.manifests.metadata import DRILLER, PART_OF, RUNNER, Manifest
 from workflows.manifests.pinning import UNLIMITED
@@ -48,13 +48,13 @@ CLUSTER = f"{NAMESPACE}/{NAME}"
 # A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait forever.
 PREFLIGHT_SAYS_ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
 HOOKS_TO_TRY = output_of("preflight", CALL)
-HAS_HOOKS_TO_TRY = pasted(f"({HOOKS_TO_TRY}) != ''")
+HAS_HOOKS_TO_TRY = as_tag(f"({HOOKS_TO_TRY}) != ''")
 SIDECAR_PASSED = has_not_failed(SIDECAR)
 TRIALS_PASSED = has_not_failed(TRIALS)
 CONTROL_PLANE_IN_SCOPE = f"'{SCOPE}' != '{Scope.WORKERS}'"
 WORKERS_IN_SCOPE = f"'{SCOPE}' != '{Scope.CONTROL_PLANE}'"
 CONTROL_PLANE_DONE = has_not_failed(Scope.CONTROL_PLANE)
-STILL_ROLLING = pasted(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
+STILL_ROLLING = as_tag(f"({output_of(Scope.CONTROL_PLANE, DECISION)}) in ['', 'roll']")
 """False if the control plane's step waited and then ended the run, for example because a newer run superseded it."""
 
 
@@ -65,8 +65,8 @@ def build(site: Site | str | os.PathLike[str]) -> Manifest:
 
 
 @isolated
-def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
-    """Return the WorkflowTemplate of runs. `of_hooks` are the hooks' templates, for which user code is imported."""
+def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
+    """Return the WorkflowTemplate of runs. The hooks' templates are passed in, so that user code is imported once."""
     has_sidecar = talosctl.image(site) is not None
     tries_hooks = site.try_hooks and site.has_hooks
     may_wait = bool(site.suspends or site.max_concurrent_clusters)
@@ -86,7 +86,8 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
         hooks=ending.lifecycle_hooks(site),
         active_deadline_seconds=int(deadline.total_seconds()),
         workflow_metadata=models.WorkflowMetadata(**run_metadata(NAME, NAMESPACE, SCOPE)),
-        # With hooks, the export names their weaker account here, for them to inherit, and this one on each own step.
+        # `assemble` copies this account to each of our steps. If there are hooks, it then puts their weaker account
+        # here, so that a referenced template inherits no right to write permits.
         service_account_name=RUNNER,
         **steps.pod(site),
     ) as template:
@@ -99,7 +100,7 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
         with Steps(name=ENTRYPOINT):
             if has_sidecar:
                 # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
-                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR}, continue_on=TOLERATED)
+                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.SIDECAR_CALL}, continue_on=TOLERATED)
 
             # Refuses a cluster that is unhealthy or would need a spare machine: guards.steps.run_preflight
             Step(
@@ -114,13 +115,13 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
                 Step(
                     name=TRIALS,
                     template=TRIALS,
-                    arguments={CALL: pasted(HOOKS_TO_TRY)},
+                    arguments={CALL: as_tag(HOOKS_TO_TRY)},
                     when=all_of(PREFLIGHT_SAYS_ROLL, HAS_HOOKS_TO_TRY),
                     continue_on=TOLERATED,
                 )
 
             may_roll = all_of(PREFLIGHT_SAYS_ROLL, TRIALS_PASSED if tries_hooks else None)
-            mode = {ENFORCED: pasted(output_of("preflight", ENFORCED, "1")), AGAIN: "false"} if site.enforced else None
+            mode = {ENFORCED: as_tag(output_of("preflight", ENFORCED, "1")), AGAIN: "false"} if site.enforced else None
 
             # Guards etcd's quorum and the budget while the control plane is replaced: guards.steps.run_control_plane
             Step(
@@ -146,26 +147,27 @@ def of_runs(site: Site, of_hooks: list[Manifest]) -> Manifest:
         # The exit handler, also after a failure. Revokes the permits and sets the result: guards.steps.run_report
         ending.report(site)
 
-    tried = of_hooks if tries_hooks else []
-    of_trials = trials.templates(site, tried, drill=False) if tried or has_sidecar else []
-    return customized(site, assembled(site, template, RUN_KEPT, [*of_hooks, *of_trials], hooks.workflow_fields(site)))
+    tried = hook_templates if tries_hooks else []
+    trial_templates = trials.templates(site, tried, drill=False) if tried or has_sidecar else []
+    manifest = assemble(site, template, RUN_KEPT, [*hook_templates, *trial_templates], hooks.workflow_fields(site))
+    return customized(site, manifest)
 
 
 @isolated
-def of_drills(site: Site, of_hooks: list[Manifest]) -> Manifest:
+def of_drills(site: Site, hook_templates: list[Manifest]) -> Manifest:
     """Return the WorkflowTemplate of drills. It has no mutex, and no step that could write a permit or the Lease.
 
     It has the arguments of a run, because a hook may refer to them.
     """
-    of_trials = trials.templates(site, of_hooks, drill=True)
+    trial_templates = trials.templates(site, hook_templates, drill=True)
     with WorkflowTemplate(
         name=DRILL_TEMPLATE,
         namespace=site.argo.namespace,
         labels=PART_OF | instance_labels(site.argo.instance_id),
-        annotations=captions.OF_DRILLS,
+        annotations=captions.DRILL_ANNOTATIONS,
         entrypoint="all",
         arguments=arguments(site),
-        active_deadline_seconds=2 * trials.longest(of_trials) + 15 * 60,
+        active_deadline_seconds=2 * trials.longest(trial_templates) + 15 * 60,
         workflow_metadata=models.WorkflowMetadata(**drill_metadata(NAME, NAMESPACE)),
         service_account_name=DRILLER,
         **steps.pod(site),
@@ -175,12 +177,12 @@ def of_drills(site: Site, of_hooks: list[Manifest]) -> Manifest:
         with Steps(name="all"):
             if talosctl.image(site):
                 # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
-                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.OF_THE_SIDECAR})
+                Step(name=SIDECAR, template=TRIALS, arguments={CALL: trials.SIDECAR_CALL})
 
             # Evaluates the preconditions and checks, and sends a test notification: guards.drill.examine.Drill
             Step(name=DRILL, template=drill)
 
             # Tries the hooks and storage steps, and prints the result: guards.drill.verdict.run_verdict
-            Step(name=TRIALS, template=TRIALS, arguments={CALL: pasted(output_of(DRILL, CALL))})
+            Step(name=TRIALS, template=TRIALS, arguments={CALL: as_tag(output_of(DRILL, CALL))})
 
-    return assembled(site, template, DRILL_KEPT, of_trials, {})
+    return assemble(site, template, DRILL_KEPT, trial_templates, {})

@@ -107,7 +107,10 @@ def export(
 def export_to(  # noqa: PLR0913 - the flags of the command
     site: Site, root: Path, *, check: bool, image: bool, only: str | None, is_cli: bool
 ) -> Exported:
-    """See `export`. The CLI also raises OfAProgram, whereas a program may drop what it has added itself."""
+    """Export as `export` does, for both the CLI and the Python API.
+
+    With `is_cli`, raise OfAProgram instead of overwriting what a Python program has added to an earlier export.
+    """
     if only is not None and only not in pools(site):
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {', '.join(pools(site))}")
     patch_report = check_patches(site, partial(_exported_patches, root), only)
@@ -115,7 +118,8 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         _require_generated_bundle(root)
 
     hand_written = read_kustomizations(site, root)
-    of_a_program = is_of_a_program(site)  # before the next line, whose change is not a program's
+    # Ask first: `with_earlier_default_image` can change the site, which would look like a change by a user's program.
+    of_a_program = is_of_a_program(site)
     site = with_earlier_default_image(site, hand_written)
     texts = _render(site, hand_written, of_a_program=of_a_program)
 
@@ -167,6 +171,7 @@ def _render(site: Site, hand_written: Kustomizations, *, of_a_program: bool) -> 
 
 
 def _exported_patches(root: Path, cluster: Cluster, pool: Pool) -> list[str] | None:
+    """Return a pool's Talos patches from the overlay on disk, or None if the pool has not been exported."""
     templates, _, control_plane = CLUSTER_FILES
     path = ROOT / str(cluster.overlay) / (control_plane if pool is cluster.control_plane else templates)
     text = read_normalized(root / path)

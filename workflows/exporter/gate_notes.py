@@ -44,6 +44,7 @@ def notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
 
 
 def crd_first(root: Path) -> str:
+    """Return the note that plain kubectl must apply the RolloutPermit CRD before the other objects."""
     path = shlex.quote(str(root / ROOT / "capi-rollout" / CRD_FILE))
     return (
         "Enforce mode: unless you use Argo CD, Flux or `capi-rollout install`, install the CRD before the rest: "
@@ -64,6 +65,7 @@ def _removed_bindings(change: Change) -> Iterator[str]:
 
 
 def _bindings(prefix: str, text: str | None) -> set[str]:
+    """Return the names of the policy bindings in an exported file that start with `prefix`."""
     binding = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
     return set(re.findall(binding, text or "", re.MULTILINE))
 

@@ -104,8 +104,8 @@ def required_edits(
         names_by_folder[file.parent].add(file.name)
 
     for default_path, (path, content) in hand_written.items():
-        missing = kustomize.lacking(required[default_path], content)
-        dangling = kustomize.dangling(content, names_by_folder[path.parent])
+        missing = kustomize.missing_entries(required[default_path], content)
+        dangling = kustomize.dangling_entries(content, names_by_folder[path.parent])
         todo = Todo(path, add=missing, remove=dangling)
         if namespace := str(content.get("namespace") or ""):
             exported = (text for file, text in texts.items() if file.parent == path.parent)
@@ -116,7 +116,11 @@ def required_edits(
 
 
 def with_earlier_default_image(site: Site, hand_written: Kustomizations) -> Site:
-    """Keep the earlier default of `image.name` for a kustomization that matches on it."""
+    """Return the site with the former default of `image.name`, if a user's kustomization still refers to that name.
+
+    Such a kustomization replaces the default image with the user's own. Under the new default name, its `images:` entry
+    would no longer match, and the steps would get a placeholder.
+    """
     is_matched = any(kustomize.pins(content, UNPUBLISHED) for _, content in hand_written.values())
     if "name" in site.image.model_fields_set or not is_matched:
         return site
@@ -140,8 +144,11 @@ def pin_changes(site: Site, root: Path, hand_written: Kustomizations, *, may_upd
 
 
 def kustomization_notes(site: Site, hand_written: Kustomizations) -> Iterator[str]:
+    """Yield optional advice on the user's kustomizations. Unlike a Todo, it does not fail `export --check`."""
     for path, content in hand_written.values():
-        if kustomize.lacking({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content) == {"resources": [DRILL_FILE]}:
+        if kustomize.missing_entries({"resources": [TEMPLATE_FILE, DRILL_FILE]}, content) == {
+            "resources": [DRILL_FILE]
+        }:
             yield f"To install `capi-rollout drill`, add {DRILL_FILE} to the resources of {path}"
         for entry in kustomize.pins(content, site.image.name):
             if "newTag" in entry and "digest" in entry:

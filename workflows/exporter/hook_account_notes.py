@@ -13,6 +13,7 @@ _REQUEST_ACCOUNT = "list guards under serviceAccounts"
 
 
 def account_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str]:
+    """Yield a warning if the hook's ServiceAccount is not exported, or cannot serve `guards.Cluster.connect`."""
     if hook.account == GUARDS and "guards" not in site.service_accounts:
         yield f"it runs as {GUARDS}, which is not exported. Next: {_REQUEST_ACCOUNT}"
     program = program_of(template)
@@ -33,6 +34,7 @@ def account_warnings(site: Site, hook: Hook, template: Manifest) -> Iterator[str
 
 
 def _connects_without_kubeconfig(program: ast.Module) -> bool:
+    """Return whether the program calls `Cluster.connect` in a way that relies on the pod's own credentials."""
     spellings = {f"{name}.connect" for name in _names_of_cluster(program)}
     for node in ast.walk(program):
         if not isinstance(node, ast.Call) or ast.unparse(node.func) not in spellings:

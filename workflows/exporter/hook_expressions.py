@@ -3,7 +3,7 @@
 import ast
 from collections.abc import Iterator
 
-from workflows.manifests.hook_source import returned
+from workflows.manifests.hook_source import return_values
 
 
 def calls_with_arguments(scope: ast.AST) -> Iterator[ast.Call]:
@@ -14,7 +14,11 @@ def calls_with_arguments(scope: ast.AST) -> Iterator[ast.Call]:
 
 
 def origins(value: ast.expr, scope: ast.AST, visited: frozenset[str] = frozenset()) -> Iterator[ast.expr]:
-    """Yield the expressions that a value may come from, through variables, branches and functions in `scope`."""
+    """Yield the expressions that a value may come from, through variables, branches and functions in `scope`.
+
+    After `code = 1 if failed else 0`, the origins of `code` are `1` and `0`. `visited` holds the names that are being
+    traced already, so that a cycle ends.
+    """
     sources: list[ast.expr] = []
     match value:
         case ast.IfExp(_, if_true, if_false):
@@ -38,7 +42,7 @@ def _definitions(name: str, scope: ast.AST, *, is_called: bool) -> Iterator[ast.
                 if value and target == name and not is_called:
                     yield value
             case ast.FunctionDef(target) if target == name:
-                yield from returned(node)
+                yield from return_values(node)
 
 
 def leading_text(value: ast.expr) -> str:

@@ -1,4 +1,8 @@
-"""The warnings that `export` prints about hooks: likely mistakes, which a working hook could also contain."""
+"""The warnings that `export` prints about hooks: likely mistakes, which a working hook could also contain.
+
+Certain mistakes stop the export earlier, in `manifests.hooks`. A hook's *values* are the inputs that a run gives it,
+such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to an `afterMachine` hook.
+"""
 
 import ast
 import re
@@ -13,12 +17,12 @@ from workflows.exporter.hook_status_notes import (
 )
 from workflows.manifests import step_image
 from workflows.manifests.hook_imports import DEFINE, OWN_IMAGE, Need, imports_of, program_of, undefined_names
-from workflows.manifests.hook_source import returned
+from workflows.manifests.hook_source import return_values
 from workflows.manifests.hook_tags import tag_warnings
 from workflows.manifests.hook_values import is_always_empty, phases_with
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
-from workflows.site.hook_levels import in_order, phases_of, unprepared
+from workflows.site.hook_levels import in_order, phases_of, pools_without_prepared
 from workflows.site.hooks import Hook
 
 _PLAIN_PYTHON = re.compile(r"(docker\.io/)?(library/)?python([:@].*)?")
@@ -153,7 +157,7 @@ def _parameters_without_default(signature: ast.arguments) -> Iterator[str]:
 
 def _missing_result(site: Site, hook: Hook, templates: dict[str, Manifest]) -> Iterator[str]:
     """Warn if no `beforeMachine` hook has a result for a hook that uses `prepared`."""
-    pools = [pool for pool, _ in unprepared(site, hook.name)]
+    pools = [pool for pool, _ in pools_without_prepared(site, hook.name)]
     if pools:
         yield f"it uses prepared, which is always empty in {pools[0]}. Next: add a beforeMachine hook named {hook.name}"
 
@@ -169,5 +173,5 @@ def _missing_result(site: Site, hook: Hook, templates: dict[str, Manifest]) -> I
         return
     function = _user_function(template)
     # What a hook prints is a result too.
-    if function and not returned(function) and not _MAY_PRINT.search(ast.unparse(function)):
+    if function and not return_values(function) and not _MAY_PRINT.search(ast.unparse(function)):
         yield f"it uses prepared, but the beforeMachine hook {source} has no result. Next: return one there"

@@ -1,4 +1,9 @@
-"""The warnings of `export` about a hook that seems to report failure in a way that does not fail it."""
+"""The warnings of `export` about a hook that seems to report failure in a way that does not fail it.
+
+A hook fails only by raising an exception or by exiting with a code other than 0. An author who writes `return False`
+probably wants to stop the rollout, but the hook succeeds and the rollout goes on. This module searches the function's
+syntax tree for a returned *status*: a value that looks like a verdict, such as a boolean or an exit code.
+"""
 
 import ast
 import re
@@ -7,7 +12,7 @@ from textwrap import shorten
 
 from guards.shared.hooks import VALUES
 from workflows.exporter.hook_expressions import calls_with_arguments, leading_text, origins
-from workflows.manifests.hook_source import returned
+from workflows.manifests.hook_source import return_values
 
 _STATUS_TYPE = re.compile(r"bool|int")
 _STATUS_CALL = re.compile(r"bool|all|any|isinstance|(os\.)?system|(subprocess\.)?(call|run)|\w*(Error|Exception|Exit)")
@@ -33,7 +38,7 @@ def status_warnings(function: ast.FunctionDef, *, is_result_read: bool) -> Itera
 def _returned_status(function: ast.FunctionDef, *, is_result_read: bool) -> str:
     """Return the declared type or the returned expression that looks like a status, or an empty string."""
     values: list[ast.expr] = []
-    for expression in returned(function):
+    for expression in return_values(function):
         values += origins(expression, function)
     declared_type = ast.unparse(function.returns) if function.returns else ""
     if values and _STATUS_TYPE.fullmatch(declared_type.removesuffix(" | None")):

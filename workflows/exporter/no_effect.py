@@ -7,6 +7,7 @@ from guards.shared.text import did_you_mean
 from workflows.site import Site
 
 _NAMED_AFTER_A_POOL = ("minor-skip", "downgrade", "kubelet-skew", "version-skew")
+"""The rules whose waiver, written as RULE/NAME, has the name of a pool as its NAME."""
 
 
 def settings_without_effect(site: Site) -> Iterator[str]:

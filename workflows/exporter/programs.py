@@ -1,4 +1,9 @@
-"""Keep the CLI, which reads only the config file, from dropping what a Python program has added to it."""
+"""Keep the CLI, which reads only the config file, from dropping what a Python program has added to it.
+
+A program can load the config, add hooks with `Site.with_hooks`, and export the result. A later `capi-rollout export`
+knows nothing of those hooks, and would silently remove them. A program's export therefore has a marker in the second
+line of the WorkflowTemplate's file, and the CLI refuses to change an export with that marker.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -30,7 +35,10 @@ def require_nothing_dropped(changes: Sequence[Change]) -> None:
 
 
 def removed_hooks(changes: Iterable[Change]) -> Iterator[str]:
-    """Yield a note for each hook that the export removes. Earlier releases did not mark the export of a program."""
+    """Yield a note for each hook that the export removes.
+
+    Earlier releases wrote no marker, so a hook in an unmarked file may still have come from a program.
+    """
     for change in changes:
         if change.path == TEMPLATE_PATH:
             for name in sorted(_hooks_in(change.old) - _hooks_in(change.new)):

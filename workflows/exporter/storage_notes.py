@@ -1,4 +1,7 @@
-"""The warnings of `export` about `storage` entries that contradict other keys of the config file."""
+"""The warnings of `export` about `storage` entries that contradict other keys of the config file.
+
+For example, an entry may say `disks: kept` although the cluster runs on Sidero Metal, which erases a freed host.
+"""
 
 from collections.abc import Iterator
 
@@ -26,6 +29,7 @@ def contradicted_storage(site: Site) -> Iterator[str]:
 
 
 def _circumstances(site: Site, cluster: Cluster) -> Circumstances:
+    """Return what the config file reveals about the ways in which the cluster's disks can be erased."""
     parameters = site.parameters_of(cluster.namespace, cluster.name)
     remediates = site.remediation.enabled and int(parameters.get("maxRemediations", "1")) > 0
     uses_sidero = any(kinds.machines == "MetalMachine" for kinds in cluster.infrastructure)

@@ -1,4 +1,8 @@
-"""Give the rules of `guards.judge` the pools that `export` is about to write."""
+"""Give the rules of `guards.judge` the pools that `export` is about to write.
+
+Those rules decide whether a new machine would work, from its versions, images and Talos configuration. Their input is a
+`Successor`: the specs from which the pool's next machine will be made, as YAML nodes with a file and a line.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

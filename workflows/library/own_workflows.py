@@ -61,7 +61,7 @@ def rollout(
     """
     with public_errors():
         site = as_site(site)
-        workflow, block = _enclosing()
+        workflow, block = _enclosing_blocks()
         _require_runnable(site, workflow)
         arguments = _cluster_arguments(site, cluster) | _run_arguments(parameters)
     _require_options(options)
@@ -91,7 +91,7 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         site = as_site(site)
         key = _cluster_arguments(site, cluster)["cluster"]
     if _is_expression(cluster):
-        # A wrong key would lock nothing, and nothing would show it.
+        # A mutex with a wrong name would exclude no run, without any error. So check the part that is known already.
         namespace = cluster.partition("/")[0]
         namespaces = sorted({enforced.namespace for enforced in site.enforced})
         if "/" not in cluster or not (_is_expression(namespace) or namespace in namespaces):
@@ -122,7 +122,8 @@ def _is_expression(text: str) -> bool:
     return "{{" in text
 
 
-def _enclosing() -> tuple[Workflow, Steps | Parallel | DAG]:
+def _enclosing_blocks() -> tuple[Workflow, Steps | Parallel | DAG]:
+    """Return the Workflow and the innermost of Hera's `with` blocks that the caller has open. Raises RunError."""
     blocks = _context.pieces or []
     if not (blocks and isinstance(blocks[0], Workflow) and isinstance(blocks[-1], Steps | Parallel | DAG)):
         raise RunError(
@@ -205,13 +206,14 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
 
 def _require_options(options: Mapping[str, object]) -> None:
     for key in options:
-        if to_camel(key) in (knob.name for knob in ASKED):
+        if to_camel(key) in (spec.name for spec in ASKED):
             raise RunError(f'{key} is a run parameter. Next: pass {{"{to_camel(key)}": ...}} as the third argument')
         if key in ("arguments", "template", "template_ref", "inline"):
             raise RunError(f"rollout() sets the step's {key} itself. Next: pass run parameters as the third argument")
 
 
 def _require_free_mutex(key: str) -> None:
+    """Raise RunError if an enclosing block holds the mutex of the cluster NAMESPACE/NAME, which the run needs."""
     for block in _context.pieces or ():
         synchronization = getattr(block, "synchronization", None)  # `parallel()` has none
         if not synchronization:

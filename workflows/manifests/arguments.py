@@ -6,7 +6,7 @@ from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
 from guards.parameters import ASKED, ParameterSpec
-from workflows.manifests.run_defaults import default_of, differs
+from workflows.manifests.run_defaults import default_of, varies_by_cluster
 from workflows.site import Site
 
 
@@ -24,7 +24,7 @@ def _argument(spec: ParameterSpec, site: Site) -> Parameter:
     value = default_of(site, spec)
     description = spec.help
     choices = spec.choices
-    if differs(site, spec):
+    if varies_by_cluster(site, spec):
         value = ""
         description = f"{description} Empty: as the site has it for the cluster."
         choices = choices and ("", *choices)

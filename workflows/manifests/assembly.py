@@ -10,7 +10,7 @@ from workflows.manifests.talosctl import with_talosctl
 from workflows.site import Site
 
 
-def assembled(
+def assemble(
     site: Site, generated: WorkflowTemplate, retention: timedelta, more: list[Manifest], fields: Manifest
 ) -> Manifest:
     """Return the manifest of `generated`, with the further templates `more` and the further `fields` of its spec.

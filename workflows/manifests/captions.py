@@ -31,7 +31,7 @@ def _ui_annotations(title: str, description: str) -> dict[str, str]:
     return {"workflows.argoproj.io/title": title, "workflows.argoproj.io/description": description}
 
 
-OF_DRILLS = _ui_annotations(
+DRILL_ANNOTATIONS = _ui_annotations(
     "CAPI rollout drill",
     "Tries a cluster's preconditions, checks, notification, hooks and storage steps. It replaces no machine. "
     "Set clusterName and clusterNamespace; the result is the log of the last `verdict` step.",
@@ -113,7 +113,7 @@ _ODDITIES = {
 """The line of the legend for each text that would puzzle a reviewer."""
 
 
-def of_templates(manifest: Manifest) -> dict[str, str]:
+def template_comments(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
     names = [template["name"] for template in manifest["spec"]["templates"]]
     return {name: _comment_for(name, _COMMENTS if ROUNDS in names else _WATCH_MODE_COMMENTS) for name in names}

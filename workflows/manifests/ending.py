@@ -10,10 +10,10 @@ from hera.workflows import models
 
 from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import CONCLUDE, ENDING, HOOKS_ENDED, NOT_TERMINATED
-from workflows.manifests.expressions import TOLERATED, output_of, pasted
+from workflows.manifests.expressions import TOLERATED, as_tag, output_of
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.metrics import FIGURES, METRICS
-from workflows.manifests.steps import of_the_run, output, step, stored_timeline, summary, timeline
+from workflows.manifests.steps import as_global_output, output, step, stored_timeline, summary, timeline
 from workflows.site import Site
 
 FINISH = "finish"
@@ -46,7 +46,9 @@ def report(site: Site) -> Script:
     """Return the Workflow's exit handler. It is a single pod, whose message Argo makes that of a failed run."""
     figures = [output(name, "0") for name in FIGURES]
     stored = [stored_timeline()] if site.argo.artifacts else []
-    return step(site, "report", of_the_run(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS)
+    return step(
+        site, "report", as_global_output(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS
+    )
 
 
 def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
@@ -71,8 +73,8 @@ def _finish(site: Site) -> Steps:
         Step(
             name=Phase.AFTER_ROLLOUT.template,
             template=Phase.AFTER_ROLLOUT.template,
-            arguments={CALL: pasted(call)},
-            when=pasted(f"({call}) != ''"),
+            arguments={CALL: as_tag(call)},
+            when=as_tag(f"({call}) != ''"),
             continue_on=TOLERATED,
         )
     return finish

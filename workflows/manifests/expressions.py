@@ -6,7 +6,7 @@ from hera.workflows.parameter import Parameter
 TOLERATED = models.ContinueOn(failed=True, error=True)
 
 
-def pasted(expression: str) -> str:
+def as_tag(expression: str) -> str:
     """Return `{{=EXPRESSION}}`, which Argo replaces with the expression's value."""
     return f"{{{{={expression}}}}}"
 

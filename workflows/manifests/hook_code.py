@@ -21,7 +21,7 @@ from hera.workflows import Artifact, InlineScriptConstructor, Parameter, RunnerS
 from hera.workflows.io._io_mixins import InputMixin, OutputMixin
 
 from workflows.manifests.hook_imports import require_importable
-from workflows.manifests.hook_source import Unusable, evaluated, program
+from workflows.manifests.hook_source import Unusable, program, resolve_annotation
 from workflows.manifests.isolated import isolated
 from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserFiles
@@ -110,7 +110,7 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
     advice = "use plain `str` parameters that are named after the run's values, and return the result"
     function = inspect.unwrap(function)
     for name, raw_annotation in inspect.get_annotations(function).items():
-        annotation = evaluated(raw_annotation, function.__globals__)
+        annotation = resolve_annotation(raw_annotation, function.__globals__)
         subject = "its return value" if name == "return" else f"its parameter {name}"
         if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
             raise Unusable(f"{subject} is a Hera Input or Output", advice)

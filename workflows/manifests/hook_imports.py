@@ -59,9 +59,8 @@ def imports_of(template: Manifest) -> list[Import]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
     if (program := program_of(template)) is None:
         return []
-    needs = _collect_needs(
-        program, Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS, _imported_modules
-    )
+    highest_need = Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS
+    needs = _collect_needs(program, highest_need, _imported_modules)
     return [Import(module, need) for module, need in needs.items()]
 
 
@@ -158,13 +157,16 @@ def _need_of_child(parent: ast.AST, child: ast.AST) -> Need:
         case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
             catching = [handler for handler in handlers if not handler.type or _names_in(handler.type) & _IMPORT_ERRORS]
             return _need_if_caught(catching[0]) if catching else Need.ALWAYS
-        case ast.With(items) if any(
-            "suppress" in _names_in(item) and _names_in(item) & _IMPORT_ERRORS for item in items
-        ):
+        case ast.With(items) if any(map(_suppresses_import_errors, items)):
             return Need.OPTIONAL
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
         return Need.ALWAYS if _calls_directly(parent, child.name) else Need.SOMETIMES
     return Need.SOMETIMES if isinstance(parent, _BRANCHES) else Need.ALWAYS
+
+
+def _suppresses_import_errors(item: ast.withitem) -> bool:
+    names = _names_in(item)
+    return "suppress" in names and bool(names & _IMPORT_ERRORS)
 
 
 def _calls_directly(block: ast.AST, function_name: str) -> bool:

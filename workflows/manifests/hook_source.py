@@ -106,7 +106,7 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
     lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants, values))
     epilogue = _RUN.format(
         variable=VARIABLE,
-        redirect=_REDIRECT if returned(node) else "",
+        redirect=_REDIRECT if return_values(node) else "",
         arguments=lines and f"{lines}\n    ",
         name=node.name,
     )
@@ -182,7 +182,7 @@ def _arguments(function: Callable[..., Any], constants: Mapping[str, str], value
             yield f"{name}={text!a}" if name in parameters else f"**{{{name!a}: {text!a}}}"
 
 
-def evaluated(annotation: Any, names: dict[str, Any]) -> Any:
+def resolve_annotation(annotation: Any, names: dict[str, Any]) -> Any:
     """Return the value of an annotation that is quoted, or postponed by a __future__ import, if it has one."""
     if isinstance(annotation, str):
         with suppress(Exception):
@@ -192,7 +192,7 @@ def evaluated(annotation: Any, names: dict[str, Any]) -> Any:
 
 def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
     """Return whether a type annotation is absent, `str`, an optional `str`, `Any` or `object`."""
-    annotation = evaluated(annotation, names)
+    annotation = resolve_annotation(annotation, names)
     if get_origin(annotation) is Annotated:
         return _is_text(get_args(annotation)[0], names)
     if get_origin(annotation) in (Union, UnionType):
@@ -200,14 +200,14 @@ def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
     return annotation in (inspect.Parameter.empty, str, Any, object)
 
 
-def returned(node: ast.AST) -> list[ast.expr]:
+def return_values(node: ast.AST) -> list[ast.expr]:
     """Return the values that a function itself, not one nested in it, returns, except `None`."""
     if isinstance(node, ast.Return):
         return [node.value] if node.value and ast.unparse(node.value) != "None" else []
     values = []
     for child in ast.iter_child_nodes(node):
         if not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-            values += returned(child)
+            values += return_values(child)
     return values
 
 

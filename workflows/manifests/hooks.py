@@ -29,7 +29,7 @@ from workflows.manifests.metadata import Manifest
 from workflows.manifests.pinning import UNLIMITED
 from workflows.manifests.pod_security import container_context
 from workflows.site import Site, SiteError
-from workflows.site.hook_levels import phases_of, unprepared
+from workflows.site.hook_levels import phases_of, pools_without_prepared
 from workflows.site.hooks import HOOK_ACCOUNT, RESERVED_ACCOUNTS, Hook
 from workflows.site.storage_expansion import StorageHook
 
@@ -198,7 +198,7 @@ def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection
             )
     if "prepared" not in required:
         return
-    for pool, before in unprepared(site, hook.name):
+    for pool, before in pools_without_prepared(site, hook.name):
         ambiguous = f"several beforeMachine hooks ({', '.join(before)}) and none of this name"
         raise Unusable(
             f"it requires prepared, but {pool} has {ambiguous if before else 'no beforeMachine hook'}",
@@ -217,11 +217,10 @@ def _reference_template(phase: Phase, hook: Hook) -> Manifest:
     step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
     if names:
         step["arguments"] = {"parameters": _pairs({name: _input_tag(name) for name in names})}
+    outputs = {"parameters": [_result_output("result", REFERENCED)]}
     return {
         **({"inputs": _inputs(names)} if names else {}),
-        **(
-            {"outputs": {"parameters": [_result_output("result", REFERENCED)]}} if phase is Phase.BEFORE_MACHINE else {}
-        ),
+        **({"outputs": outputs} if phase is Phase.BEFORE_MACHINE else {}),
         "failFast": False,
         "retryStrategy": _retry_strategy(hook),
         "steps": [[step]],
@@ -232,9 +231,8 @@ def _container_template(hook: Hook) -> Manifest:
     assert hook.container
     container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
     names = [*hook.values, *hook.with_]
-    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": _input_tag(name) for name in names} | {
-        VARIABLE: _input_tag(ENCODED)
-    }
+    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": _input_tag(name) for name in names}
+    env[VARIABLE] = _input_tag(ENCODED)
     container["env"] = [*_pairs(env), *container.get("env", [])]
     return {"inputs": _inputs([*names, ENCODED]), "container": container}
 

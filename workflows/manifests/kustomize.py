@@ -111,18 +111,17 @@ def with_pin(text: str, image: Image) -> str:
     return "".join(lines)
 
 
-def lacking(wanted: Manifest, actual: Manifest) -> Manifest:
+def missing_entries(wanted: Manifest, actual: Manifest) -> Manifest:
     """Compare two kustomizations, and return the list entries that are in `wanted` but not in `actual`.
 
     The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
     """
     present = _lists(actual)
-    return _without_empty(
-        {key: _missing_entries(entries, present.get(key, [])) for key, entries in _lists(wanted).items()}
-    )
+    missing = {key: _difference(entries, present.get(key, [])) for key, entries in _lists(wanted).items()}
+    return _without_empty(missing)
 
 
-def dangling(actual: Manifest, files: Collection[str]) -> Manifest:
+def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
     """Return the entries of the kustomization `actual` that name a YAML file not among the existing files `files`.
 
     Kustomize would fail on them.
@@ -149,7 +148,7 @@ def _without_empty(lists: Manifest) -> Manifest:
     return {key: entries for key, entries in lists.items() if entries}
 
 
-def _missing_entries(wanted: list[Any], actual: list[Any]) -> list[Any]:
+def _difference(wanted: list[Any], actual: list[Any]) -> list[Any]:
     present = [_identity(entry) for entry in actual]
     return [entry for entry in wanted if _identity(entry) not in present]
 

@@ -20,9 +20,9 @@ from workflows.site import Cluster, Site
 NAME = "capi-rollout"
 OBJECT = f"{NAME}-monitoring"
 ARGO = "argo_workflows_"
-ON_THE_WAY = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
+IN_TRANSITION = 'capi_machine_status_phase{phase=~"Pending|Provisioning|Provisioned|Deleting"} == 1'
 """PromQL for the Machines that are being provisioned or deleted."""
-RENEWED = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
+LEASE_AGE = f'time() - kube_lease_renew_time{{lease=~"{lease_name(".+")}"}}'
 """PromQL for the seconds since a run last renewed its Cluster's Lease, which it does every 15 s."""
 EXPIRY = "capi_machine_status_certificatesexpirydate"
 """The metric for the time at which a Machine's certificates expire. It is zero if the Machine reports none."""
@@ -59,17 +59,17 @@ def _metadata(site: Site, **labels: str) -> Manifest:
 
 
 def _general_alerts() -> Iterator[Manifest]:
-    watched = f'label_replace({RENEWED} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
+    watched = f'label_replace({LEASE_AGE} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
     yield _alert(
         "CapiRolloutUnwatched",
-        f"count by (namespace, cluster_name) ({ON_THE_WAY})\nunless on (namespace, cluster_name)\n{watched}",
+        f"count by (namespace, cluster_name) ({IN_TRANSITION})\nunless on (namespace, cluster_name)\n{watched}",
         "10m",
         "Machines of {{ $labels.namespace }}/{{ $labels.cluster_name }} are being replaced and nobody watches",
         "capi-rollout submit --cluster {{ $labels.cluster_name }} --watch",
     )
     yield _alert(
         "CapiMachineStuck",
-        ON_THE_WAY,
+        IN_TRANSITION,
         "1h",
         "Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
         "capi-rollout explain --cluster {{ $labels.cluster_name }}",
@@ -169,9 +169,9 @@ def _unless_queued(site: Site) -> str:
     A run that is queued behind them renews no Lease, so it would look inactive.
     """
     limit = site.max_concurrent_clusters
-    polling = f"abs({RENEWED}) < 300" + (
-        f" unless on (namespace, lease) ({_waiting_leases(site)})" if site.suspends else ""
-    )
+    polling = f"abs({LEASE_AGE}) < 300"
+    if site.suspends:
+        polling += f" unless on (namespace, lease) ({_waiting_leases(site)})"
     return f"\nunless on () count(count by (namespace, lease) ({polling})) >= {limit}" if limit else ""
 
 
@@ -206,11 +206,11 @@ def _alert(name: str, expression: str, lasting: str, summary: str, next_command:
 PANELS = (
     (
         "Machines that come or go",
-        f"count by (cluster_name, phase) ({ON_THE_WAY})",
+        f"count by (cluster_name, phase) ({IN_TRANSITION})",
         "{{cluster_name}} {{phase}}",
         "",
     ),
-    ("Since a run has looked", RENEWED, "{{lease}}", "s"),
+    ("Since a run has looked", LEASE_AGE, "{{lease}}", "s"),
     ("Runs by exit code", f"sum by (cluster, exit_code) ({ARGO}{RUNS})", "{{cluster}} exit {{exit_code}}", ""),
     ("Time for one machine", f"{ARGO}{SECONDS} / ({ARGO}{MACHINES} > 0)", "{{cluster}}", "s"),
     ("Most machines down at once", f"{ARGO}{DOWN}", "{{cluster}}", ""),

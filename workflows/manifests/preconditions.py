@@ -40,7 +40,7 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
     """Yield (namespace or CLUSTER_WIDE, RBAC rule) for each permission that the enabled precondition probes need for
     this cluster.
     """
-    yield from ((cluster.namespace, rule) for rule in of_templates(site, cluster))
+    yield from ((cluster.namespace, rule) for rule in template_rules(site, cluster))
     if site.preconditions_of(cluster).hosts:
         yield from _host_rules(cluster)
     if site.preconditions.images and any(provider.machines == "MetalMachine" for provider in cluster.infrastructure):
@@ -50,7 +50,7 @@ def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
         yield CLUSTER_WIDE, Rule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), ("get",), (TALOS_PROVIDER_NAME,))
 
 
-def of_templates(site: Site, cluster: Cluster) -> Iterator[Rule]:
+def template_rules(site: Site, cluster: Cluster) -> Iterator[Rule]:
     """Yield the RBAC rules for listing a cluster's bootstrap and infrastructure templates, which all preconditions
     need.
 

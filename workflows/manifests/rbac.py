@@ -201,7 +201,7 @@ def _guard_grants(site: Site) -> Iterator[Grant]:
                 rules.append(Rule(ROLLOUT_PERMIT.group, (ROLLOUT_PERMIT.plural,), ("get",), permits))
             if site.preconditions.references:
                 for cluster in enforced:
-                    rules += preconditions.of_templates(site, cluster)
+                    rules += preconditions.template_rules(site, cluster)
             yield name, namespace, tuple(dict.fromkeys(rules)), (GUARDS,)
 
 

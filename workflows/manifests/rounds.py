@@ -17,7 +17,7 @@ from hera.workflows.parameter import Parameter
 
 from guards.shared.hooks import CALL, Phase
 from guards.shared.stages import FIELDS, MACHINE, NEXT, NO_ROUND, NUMBER, ROUND, ROUNDS, SEPARATOR, STAGE, Stage
-from workflows.manifests.expressions import TOLERATED, forwarded, inputs, output_of, outputs, pasted
+from workflows.manifests.expressions import TOLERATED, as_tag, forwarded, inputs, output_of, outputs
 from workflows.manifests.isolated import Script, Step, Steps
 from workflows.manifests.steps import EXPECTS_MORE, OWN, RETRY, output, script
 from workflows.site import Site
@@ -64,7 +64,7 @@ def rounds(site: Site) -> Steps:
             name=NEXT,
             template=next_pod,
             arguments=_pod_arguments("0"),
-            when=pasted(f"{_ROUND_INPUT} == ''"),
+            when=as_tag(f"{_ROUND_INPUT} == ''"),
             continue_on=TOLERATED,
         )
         following = f"{_ROUND_INPUT} != '' ? {_ROUND_INPUT} : ({output_of(NEXT, ROUND)})"
@@ -72,8 +72,8 @@ def rounds(site: Site) -> Steps:
             Step(
                 name=name,
                 template=single_round,
-                arguments={ROUND: pasted(following), "position": _field(following, NUMBER), **forwarded("id", "scope")},
-                when=pasted(f"({following}) not in ['', '{NO_ROUND}']"),
+                arguments={ROUND: as_tag(following), "position": _field(following, NUMBER), **forwarded("id", "scope")},
+                when=as_tag(f"({following}) not in ['', '{NO_ROUND}']"),
                 continue_on=TOLERATED,
             )
             following = output_of(name, ROUND)
@@ -88,12 +88,12 @@ def rounds(site: Site) -> Steps:
 
 def _add_nested_batch(name: str, following: str, when: str) -> None:
     """Add a step that runs a further batch, from the round `following` on."""
-    arguments = {ROUND: pasted(following), "levels": pasted("asInt(inputs.parameters.levels) - 1")}
+    arguments = {ROUND: as_tag(following), "levels": as_tag("asInt(inputs.parameters.levels) - 1")}
     Step(
         name=name,
         template=ROUNDS,
         arguments=arguments | forwarded("id", "scope"),
-        when=pasted(when),
+        when=as_tag(when),
         continue_on=TOLERATED,
     )
 
@@ -106,7 +106,7 @@ def _unless_skipped(step: str, value: str, otherwise: str) -> str:
 
 def _field(round_: str, name: str) -> str:
     """Return an Argo tag that extracts one field from the round that the expression `round_` gives."""
-    return pasted(f"sprig.splitList('{SEPARATOR}', {round_})[{FIELDS.index(name)}]")
+    return as_tag(f"sprig.splitList('{SEPARATOR}', {round_})[{FIELDS.index(name)}]")
 
 
 def _call_fields(*phases: Phase) -> list[str]:
@@ -141,8 +141,8 @@ def _machine(site: Site, fields: list[str]) -> Steps:
 
     def add_hooks(phase: Phase, call: str) -> str:
         """Add the step that runs a phase's hooks, and return its `when` condition."""
-        condition = pasted(f"({call}) != ''")
-        Step(name=phase.template, template=phase.template, arguments={CALL: pasted(call)}, when=condition)
+        condition = as_tag(f"({call}) != ''")
+        Step(name=phase.template, template=phase.template, arguments={CALL: as_tag(call)}, when=condition)
         return condition
 
     following = output_of(Stage.REPLACE, ROUND)

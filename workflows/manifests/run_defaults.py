@@ -9,18 +9,18 @@ from workflows.manifests.settings_text import as_yaml
 from workflows.site import Notification, Site
 
 
-def default_of(site: Site, knob: ParameterSpec) -> str | None:
+def default_of(site: Site, spec: ParameterSpec) -> str | None:
     """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
-    value = DEFAULT_REMEDIATIONS if knob.name == "maxRemediations" and site.remediation.enabled else knob.default
-    return site.parameters.get(knob.name, value)
+    value = DEFAULT_REMEDIATIONS if spec.name == "maxRemediations" and site.remediation.enabled else spec.default
+    return site.parameters.get(spec.name, value)
 
 
-def differs(site: Site, knob: ParameterSpec) -> bool:
+def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
     """Return whether any cluster in rollout.yaml has its own value for this run parameter.
 
     If so, the WorkflowTemplate leaves the parameter empty and the steps look up the cluster's value at run time.
     """
-    return any(knob.name in site.asked_parameters(cluster) for cluster in site.clusters)
+    return any(spec.name in site.asked_parameters(cluster) for cluster in site.clusters)
 
 
 def site_values(site: Site) -> str:
@@ -36,7 +36,7 @@ def site_values(site: Site) -> str:
 
 def values_of_all(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
-    differing = {spec.name: default_of(site, spec) or "" for spec in ASKED if differs(site, spec)}
+    differing = {spec.name: default_of(site, spec) or "" for spec in ASKED if varies_by_cluster(site, spec)}
     defaults = differing | _notify_parameters(site.notify) | site.windows_of_runs
     if site.waits:
         defaults["deadline"] = site.argo.deadline

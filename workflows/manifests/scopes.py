@@ -27,7 +27,7 @@ from guards.shared.suspension import (
     WAIT,
     WAITING,
 )
-from workflows.manifests.expressions import all_of, forwarded, inputs, output_of, outputs, pasted
+from workflows.manifests.expressions import all_of, as_tag, forwarded, inputs, output_of, outputs
 from workflows.manifests.isolated import Script, Step, Steps, Suspend
 from workflows.manifests.rounds import rounds
 from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timeline
@@ -104,18 +104,18 @@ def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
                 Step(name="watch", template=supervisor, when=_mode_condition(site, enforced=False))
         if shared.waiting:
-            request = {key: pasted(output_of(work_step, key)) for key in suspension.OUTPUTS}
+            request = {key: as_tag(output_of(work_step, key)) for key in suspension.OUTPUTS}
             Step(
                 name=WAIT,
                 template=shared.waiting,
                 arguments=request | {"id": f"{{{{steps.{work_step}.id}}}}"},
-                when=pasted(f"({output_of(work_step, SUSPEND)}) != ''"),
+                when=as_tag(f"({output_of(work_step, SUSPEND)}) != ''"),
             )
             Step(
                 name=CONTINUE,
                 template=name,
                 arguments=forwarded(ENFORCED) | {AGAIN: "true"},
-                when=pasted(f"steps.{WAIT}.status == 'Succeeded' && ({output_of(WAIT, DECISION)}) == 'roll'"),
+                when=as_tag(f"steps.{WAIT}.status == 'Succeeded' && ({output_of(WAIT, DECISION)}) == 'roll'"),
             )
     return roll
 
@@ -167,7 +167,7 @@ def _supervision(site: Site, supervisor: Script, shared: Shared) -> Steps:
                 when=None if queues else f"{{{{inputs.parameters.{AGAIN}}}}}",
             )
         with work.parallel():
-            Step(name="supervise", template=supervisor, when=rolls and pasted(rolls))
+            Step(name="supervise", template=supervisor, when=rolls and as_tag(rolls))
             Step(
                 name=ROUNDS,
                 template=shared.rounds,
@@ -175,7 +175,7 @@ def _supervision(site: Site, supervisor: Script, shared: Shared) -> Steps:
                     "id": "{{steps.preflight.id}}" if checks_again else str(supervisor.name),
                     "scope": supervisor.name,
                 },
-                when=pasted(all_of(f"inputs.parameters.{ENFORCED} != '0'", rolls)),
+                when=as_tag(all_of(f"inputs.parameters.{ENFORCED} != '0'", rolls)),
             )
     return work
 
@@ -196,7 +196,7 @@ def _waiting(site: Site) -> Steps:
     approval = Suspend(
         name=APPROVAL,
         inputs=inputs(REASON, KEY, "run", "id"),
-        duration=pasted(f"workflow.outputs?.parameters?.{RELEASED} == inputs.parameters.id ? '0s' : ''"),
+        duration=as_tag(f"workflow.outputs?.parameters?.{RELEASED} == inputs.parameters.id ? '0s' : ''"),
     )
     with (
         Steps(

@@ -65,7 +65,7 @@ def config_maps(site: Site) -> list[Manifest]:
     ]
 
 
-def of_unlisted(site: Site) -> dict[str, str]:
+def fallback_inputs(site: Site) -> dict[str, str]:
     """Return the step inputs to use if the ConfigMap with a cluster's run parameters is missing.
 
     These are the config file's defaults, but with remediation turned off, because the missing parameters may forbid it.

@@ -194,7 +194,7 @@ def timeline() -> Parameter:
     )
 
 
-def of_the_run(result: Parameter) -> Parameter:
+def as_global_output(result: Parameter) -> Parameter:
     """Also publish a step's output parameter as a global output of the Workflow.
 
     This shows the result of a successful run, for which Argo sets no status message.
@@ -217,14 +217,14 @@ def _inputs(site: Site) -> list[Parameter]:
     Every parameter has its value set in the template, not by a calling step. This keeps the step safe if a user submits
     it directly as the Workflow's entrypoint.
     """
-    run_parameters = {knob.name: f"{{{{workflow.parameters.{knob.name}}}}}" for knob in ASKED}
+    run_parameters = {spec.name: f"{{{{workflow.parameters.{spec.name}}}}}" for spec in ASKED}
     values = run_parameters | OWN | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
     if settings.are_separate(site):
-        inputs |= {name: _from_settings(name, default) for name, default in settings.of_unlisted(site).items()}
+        inputs |= {name: _from_settings(name, default) for name, default in settings.fallback_inputs(site).items()}
     elif filled_in := site_values(site):
         inputs["siteValues"] = Parameter(name="siteValues", value=filled_in)
-    return [inputs[knob.name] for knob in KNOBS if knob.name in inputs]
+    return [inputs[spec.name] for spec in KNOBS if spec.name in inputs]
 
 
 def _from_settings(key: str, default: str) -> Parameter:

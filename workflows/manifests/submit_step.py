@@ -21,7 +21,7 @@ OF_THE_CLUSTER = ("clusterName", "clusterNamespace")
 def template(site: Site) -> Script:
     """Return the template that all rollout steps of a Workflow share."""
     inputs = [Parameter(name="cluster"), Parameter(name="clusters")]
-    inputs += [Parameter(name=knob.name, default="") for knob in ASKED if knob.name not in OF_THE_CLUSTER]
+    inputs += [Parameter(name=spec.name, default="") for spec in ASKED if spec.name not in OF_THE_CLUSTER]
     inputs += [Parameter(name=name, value=value) for name, value in (steps.OWN | {"node": "{{node.name}}"}).items()]
     outputs = [steps.output(RUN, ""), steps.output(EXIT_CODE, str(int(Exit.BUG))), steps.output(FINDINGS, "[]")]
     # The user's Workflow does not have the pod settings of a run, so they are set on the template.

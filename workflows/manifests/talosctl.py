@@ -15,7 +15,7 @@ from workflows.site import Site
 
 _STEPS = ("preflight", *SCOPES, WAIT, DRILL)
 _NAME = "talosctl"
-_ROOM = "512Mi"
+_SIZE_LIMIT = "512Mi"
 """The memory limit and volume size of the talosctl sidecar.
 
 The binary is about 110 MB, and is read into memory whole when it is copied.
@@ -37,15 +37,16 @@ def with_talosctl(site: Site, template: Manifest) -> Manifest:
     """
     if (reference := image(site)) is None:
         return template
-    steps = [with_sidecar(step, reference) if _evaluates(step) else step for step in template["spec"]["templates"]]
+    steps = [with_sidecar(step, reference) if _needs_talosctl(step) else step for step in template["spec"]["templates"]]
     return template | {"spec": template["spec"] | {"templates": steps}}
 
 
-def _evaluates(step: Manifest) -> bool:
+def _needs_talosctl(step: Manifest) -> bool:
     return "script" in step and step["script"]["command"][-1] in _STEPS
 
 
 def with_sidecar(step: Manifest, reference: str) -> Manifest:
+    """Return a step's template with the sidecar and the volume that they share. `reference` is the image."""
     script = step["script"]
     mount = {"name": _NAME, "mountPath": TALOSCTL_FOLDER}
     resources = script["resources"]
@@ -57,7 +58,7 @@ def with_sidecar(step: Manifest, reference: str) -> Manifest:
         "command": ["/talosctl", "machineconfig", "patch", "/talosctl", "--output", TALOSCTL],
         "resources": {
             "requests": {"cpu": "10m", "memory": "32Mi"},
-            "limits": resources["limits"] | {"memory": _ROOM},
+            "limits": resources["limits"] | {"memory": _SIZE_LIMIT},
         },
         "securityContext": script["securityContext"],
         "volumeMounts": [mount],
@@ -65,5 +66,5 @@ def with_sidecar(step: Manifest, reference: str) -> Manifest:
     return step | {
         "script": script | {"volumeMounts": [*script["volumeMounts"], mount]},
         "sidecars": [sidecar],
-        "volumes": [*step["volumes"], {"name": _NAME, "emptyDir": {"sizeLimit": _ROOM}}],
+        "volumes": [*step["volumes"], {"name": _NAME, "emptyDir": {"sizeLimit": _SIZE_LIMIT}}],
     }

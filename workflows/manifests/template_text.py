@@ -44,7 +44,7 @@ def as_text(manifest: Manifest) -> str:
     head = {key: value for key, value in manifest.items() if key != "spec"}
     spec = {key: value for key, value in manifest["spec"].items() if key != "templates"}
     writer = _Writer()
-    comments = captions.of_templates(manifest)
+    comments = captions.template_comments(manifest)
     lines = [_Line(f"# {sentence}") for sentence in captions.legend(manifest)]
     lines += [*writer.block(head, "", owner=""), _Line("spec:"), *writer.block(spec, "  ", owner="")]
     lines.append(_Line("  templates:"))

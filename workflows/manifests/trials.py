@@ -24,7 +24,7 @@ from guards.shared.trials import (
     trial_name,
 )
 from workflows.manifests import storage, talosctl
-from workflows.manifests.expressions import forwarded, inputs, pasted
+from workflows.manifests.expressions import as_tag, forwarded, inputs
 from workflows.manifests.hooks import CALLS, ENCODED, step_of
 from workflows.manifests.isolated import isolated
 from workflows.manifests.key_order import names_first
@@ -38,8 +38,11 @@ from workflows.site.storage_expansion import StorageHook
 
 LONGEST = 300
 """The seconds that a trial which does not call its hook may take, unless the hook's timeout is shorter."""
-OF_THE_SIDECAR = pasted(f"toBase64(toJson(sprig.dict('{SIDECAR}', sprig.dict())))")
-"""The call of the sidecar's trial. It must precede every step that has the sidecar, whose pod would never end."""
+SIDECAR_CALL = as_tag(f"toBase64(toJson(sprig.dict('{SIDECAR}', sprig.dict())))")
+"""The value of `call` that selects only the trial of the talosctl sidecar.
+
+This trial must precede every step that has the sidecar. If the sidecar cannot start, such a step's pod never ends.
+"""
 
 
 def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifest]:
@@ -58,7 +61,7 @@ def templates(site: Site, built: list[Manifest], *, drill: bool) -> list[Manifes
         sidecar = Trial(SIDECAR, "talosctl sidecar", Method.SIDECAR, LONGEST)
         trials.append(sidecar)
         pods.append(_with_name_and_timeout(sidecar, _sidecar_trial(site, reference, account)))
-        tasks.append({"name": SIDECAR, "template": sidecar.template, "when": pasted(f"'{SIDECAR}' in {CALLS}")})
+        tasks.append({"name": SIDECAR, "template": sidecar.template, "when": as_tag(f"'{SIDECAR}' in {CALLS}")})
     call_input = {"parameters": [{"name": CALL}]}
     call_argument = {"arguments": {"parameters": [{"name": CALL, "value": forwarded(CALL)[CALL]}]}}
     steps = [{"name": VERDICT, "template": VERDICT, **call_argument}]

@@ -26,6 +26,8 @@ ROUTINE = ("next", "budget", "quorum")
 
 The `rehearse` summary omits them, because its table already shows their effect.
 """
+_HANDOVER_RULE = "G3"
+"""The ID of the rule that tolerates a brief overlap of two control-plane replacements."""
 
 
 class Row(NamedTuple):
@@ -145,8 +147,9 @@ def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
 
 
 def _peaks(rehearsal: Rehearsal) -> str:
+    """Describe the most machines that were down at once, in each scope and in the whole cluster."""
     scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
-    handover = any(isinstance(line.event, Reported) and line.event.rule == "G3" for line in rehearsal.lines)
+    handover = any(isinstance(line.event, Reported) and line.event.rule == _HANDOVER_RULE for line in rehearsal.lines)
     parts = []
     for scope in scopes:
         down, seconds = worst(rehearsal.frames, scope)

@@ -62,10 +62,11 @@ class WithFaults(TyperCommand):
     def format_epilog(self, ctx: Any, formatter: Any) -> None:
         from guards.simulator.catalogue import FAULTS
 
-        heads = {False: "faults: --fault NAME or NAME@POOL (also @workers, @control-plane)", True: STUCK}
-        for remediates, head in heads.items():
-            with formatter.section(head):
-                faults = (fault for fault in FAULTS.values() if fault.remediates is remediates)
+        ordinary = [fault for fault in FAULTS.values() if not fault.remediates]
+        remediated = [fault for fault in FAULTS.values() if fault.remediates]
+        sections = {"faults: --fault NAME or NAME@POOL (also @workers, @control-plane)": ordinary, STUCK: remediated}
+        for heading, faults in sections.items():
+            with formatter.section(heading):
                 formatter.write_dl([(fault.name, fault.label) for fault in faults])
         super().format_epilog(ctx, formatter)
 
@@ -157,7 +158,10 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
 
 
 def _modes(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict[str, str]]:
-    """Return the parameter that sets the mode of each run to simulate. It is absent if the cluster's mode applies."""
+    """Return the parameter that sets the mode of each run to simulate. It is absent if the cluster's mode applies.
+
+    `formatted` says that --log or -o was passed, which --compare does not support.
+    """
     if compare and (formatted or enforce is not None):
         raise Problem(Exit.USAGE, "--compare prints one chart of both modes. Next: omit --log, -o and --[no-]enforce")
     if compare:

@@ -18,6 +18,7 @@ GAP = "   "
 LABEL_WIDTH = 26
 COLUMNS = (WIDTH - LABEL_WIDTH) // 2 - len(GAP)
 PEAKS = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKERS, "  whole cluster": ""}
+"""The scope that each row under "Most machines down at once" counts. The empty scope is the whole cluster."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,9 @@
-"""The background reads of a simulated step. Events of the simulator take the place of a pod's threads."""
+"""The background reads of a simulated step. Events of the simulator take the place of a pod's threads.
+
+In a real pod, threads evaluate the health checks and read the workloads, and each poll takes their latest results.
+Threads cannot follow simulated time, so the same monitors are driven by repeating events here. `pod` is the step's node
+in the simulated Workflow, and the events stop when it ends.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -15,6 +20,7 @@ from workflows.rehearse.surroundings import Surroundings
 
 
 def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object) -> Monitor:
+    """Start evaluating the run's health checks, and return the monitor that holds their results."""
     world = surroundings.world
     evaluators = {check: partial(_outcome, surroundings, check) for check in decode(parameters.checks)}
     monitor = Monitor(evaluators, world, world.resync)
@@ -29,6 +35,7 @@ def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object
 
 
 def start_workload_reads(surroundings: Surroundings, parameters: Parameters, pod: Object) -> WorkloadMonitor | None:
+    """Start reading the workloads, and return their monitor. None if the run does not compare workloads."""
     if not parameters.compares_workloads:
         return None
     world = surroundings.world

@@ -1,4 +1,8 @@
-"""Setup of a rehearsal: a simulated commit on the user's cluster or the example, with the requested faults."""
+"""Setup of a rehearsal: a simulated commit on the user's cluster or the example, with the requested faults.
+
+The input is a `Blueprint`, which describes the cluster's pools. The result is a `Play`: a simulation in which the
+commit has just been applied, and the parameters of the run that `play.perform` then starts.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -122,14 +126,14 @@ def _parse_fault(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> In
     """Parse `--fault NAME[@POOL]`, and choose the first pool that fits. Raises ValueError."""
     name, _, where = text.partition("@")
     fault = _fault_of(name)
-    places = _places(blueprint)
+    targets = _pools_by_target(blueprint)
     if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
         raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
-    if where and where not in places:
-        hint = did_you_mean(where, places) or f", known: {', '.join(places)}"
+    if where and where not in targets:
+        hint = did_you_mean(where, targets) or f", known: {', '.join(targets)}"
         raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {where!r}{hint}")
-    in_scope = places.get(fault.scope, blueprint.pools)
-    requested = places.get(where, blueprint.pools)
+    in_scope = targets.get(fault.scope, blueprint.pools)
+    requested = targets.get(where, blueprint.pools)
     possible = [pool for pool in in_scope if pool in requested]
     if not possible:
         raise ValueError(f"--fault {text}: applies to {fault.scope} only; use {name}@{fault.scope}")
@@ -143,7 +147,7 @@ def _parse_fault(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> In
     return Injection(fault, target)
 
 
-def _places(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
+def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
     """Return each valid target of `--fault NAME@TARGET`, with the pools that it selects."""
     scopes = {str(Scope.WORKERS): blueprint.workers, str(Scope.CONTROL_PLANE): (blueprint.control_plane,)}
     return scopes | {pool.name: (pool,) for pool in blueprint.pools}
@@ -160,7 +164,7 @@ def _changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> tuple[
             hint = did_you_mean(only, known) or f", known: {', '.join(known)}"
             raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{hint}")
         return (known[only],)
-    return _places(blueprint).get(scope, blueprint.pools)
+    return _pools_by_target(blueprint).get(scope, blueprint.pools)
 
 
 def _set_up(

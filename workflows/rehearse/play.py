@@ -111,15 +111,15 @@ def perform(play: Play) -> Rehearsal:
 def flags(values: Mapping[str, str]) -> list[str]:
     """Return the run parameters as command-line flags."""
     arguments = []
-    for knob in KNOBS:
-        if knob.name not in values:
+    for spec in KNOBS:
+        if spec.name not in values:
             continue
-        value = values[knob.name]
-        switches = {"true": knob.flag, "false": f"--no-{knob.flag.removeprefix('--')}"}
-        if knob.default in switches:
+        value = values[spec.name]
+        switches = {"true": spec.flag, "false": f"--no-{spec.flag.removeprefix('--')}"}
+        if spec.default in switches:
             arguments.append(switches[value])
         else:
-            arguments.append(f"{knob.flag} {value}")
+            arguments.append(f"{spec.flag} {value}")
     return arguments
 
 

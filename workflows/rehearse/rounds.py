@@ -1,7 +1,11 @@
 """Argo's part in the rounds of a simulated run: it starts their pods and hooks, and records them as nodes.
 
-The pods run the production code. The supervising step blocks, so the rounds are a generator that the simulator's
-events drive.
+A *node* is an entry in the Workflow's status, from which the supervising step learns how a hook has ended. The pods run
+the production code, in the order of the templates in `manifests.rounds`.
+
+In a real run, the rounds and the supervising step run in parallel. A simulation has one thread, which the supervising
+step occupies. The rounds are therefore generators that yield whenever they would sleep, and the simulator resumes them
+while the step waits for its next poll.
 """
 
 import json
@@ -31,6 +35,7 @@ Process = Generator[float, None, T]
 """A simulated process: a generator that yields the number of seconds to sleep."""
 
 _HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), Stage.AVAILABLE: (Phase.AFTER_MACHINE,)}
+"""The phases whose hooks run before each of a round's pods."""
 
 
 def node_parameters(values: Mapping[str, str]) -> Object:
@@ -44,7 +49,11 @@ class _StillWaiting(BaseException):
 
 @dataclass
 class _OnePoll:
-    """The cluster and the clock of a round's pod. It cannot sleep in an event, so it is restarted for each poll."""
+    """The cluster and the clock that a round's pod sees during one poll.
+
+    The pod's code runs inside an event of the simulator, where it cannot sleep. While the supervising step runs, `wait`
+    therefore aborts the code, which is started again for the next poll.
+    """
 
     cluster: Simulation
     step: Object
@@ -62,7 +71,8 @@ class _OnePoll:
     def wait(self, seconds: float) -> None:
         if self.step["phase"] == "Running":
             raise _StillWaiting
-        self.slept += seconds  # nothing changes any more, so the pod may wait for the silence
+        # The step has ended, so the Lease stays as it is. Advance only this pod's clock, until the pod notices that.
+        self.slept += seconds
         assert self.slept < 120, "the pod outlives its step"
 
 

@@ -1,4 +1,7 @@
-"""What a simulated run meets besides Cluster API: hooks, the sources of health checks, and a person who approves."""
+"""What a simulated run meets besides Cluster API: hooks, the sources of health checks, and a person who approves.
+
+`rehearse` uses the defaults of `Surroundings`. `simulate` overrides them with a test's hooks and faults.
+"""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -30,12 +33,15 @@ class Surroundings:
         self.world = world
 
     def in_order(self, phase: Phase, names: list[str]) -> list[str]:
+        """Return the names of the hooks that are due, in the order in which they run."""
         return names
 
     def retries(self, phase: Phase, name: str) -> int:
+        """Return how often a failed hook is tried again."""
         return 0
 
     def call(self, phase: Phase, name: str, values: dict[str, str]) -> Attempt:
+        """Make one attempt of a hook with these input values."""
         return Attempt()
 
     def why_failing(self, check: Check) -> str:

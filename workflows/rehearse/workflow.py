@@ -1,4 +1,8 @@
-"""A simulated Workflow: the production steps in the WorkflowTemplate's order, for `rehearse` and `simulate`."""
+"""A simulated Workflow: the production steps in the WorkflowTemplate's order, for `rehearse` and `simulate`.
+
+A real run in enforce mode can wait forever, for example for a check that never passes. A simulation must end, so a
+watchdog declares the run *held* once no machine has changed for longer than all the run's timers together.
+"""
 
 import math
 from collections.abc import Callable
@@ -90,12 +94,12 @@ class Workflow(Rounds):
     def _steps(self) -> Result:
         result = self._preflight(self._root)
         self.decision = str(result.decision or "")
-        if not _goes_on(result):
+        if not _may_continue(result):
             return result
         summaries = []
         for place, scope in enumerate(filter(self.parameters.covers, SCOPES), start=1):
             result = self._scope(scope.value, place)
-            if not _goes_on(result):
+            if not _may_continue(result):
                 return result
             summaries.append(result.sentence)
         return replace(result, sentence=sentences.success(summaries))
@@ -109,11 +113,11 @@ class Workflow(Rounds):
         result = self._supervise(group, scope)
         while result.suspension:
             ending = self._wait(group, result.suspension, result.resume_in)
-            if ending and not _goes_on(ending):
+            if ending and not _may_continue(ending):
                 return ending
             group = self._node(group, CONTINUE, "Steps", f"roll-{scope}", 3)
             result = self._preflight(group)
-            if _goes_on(result):
+            if _may_continue(result):
                 result = self._supervise(group, scope)
         return result
 
@@ -150,9 +154,10 @@ class Workflow(Rounds):
         return result
 
     def _wait(self, parent: Object, wait: Wait, resume_in: timedelta | None) -> Result | None:
-        """Wait for a window or an approval. Return the result of the `wait` step, if that has ended the wait.
+        """Wait for a window or an approval. Return the result of the `wait` step, if that step has ended the wait.
 
-        That step would poll for days, so it starts only once a machine is down. Until then it has nothing to decide.
+        Simulating days of its polls would be slow, and it has nothing to decide while all machines work. The clock
+        therefore jumps ahead, and the step starts only if a machine goes down.
         """
         self._idle_suspensions += 1
         if self._idle_suspensions > IDLE_SUSPENSIONS:
@@ -221,7 +226,11 @@ class Workflow(Rounds):
         return not all(machine.serving for machine in self.cluster.machines())
 
     def _look_for_hold(self, pod: Object, before: list[tuple[str, bool]], since: float) -> None:
-        """Raise _Held once no machine has changed for longer than all timers of the run together."""
+        """Raise _Held once no machine has changed for longer than all timers of the run together.
+
+        This repeats every simulated minute while `pod` runs. `before` has the machines' states at the previous look,
+        and `since` is the simulated second of their last change.
+        """
         if pod["phase"] != "Running":
             return
         now = self.cluster.engine.seconds
@@ -229,7 +238,7 @@ class Workflow(Rounds):
         if states != before:
             since = now
             self._idle_suspensions = 0
-        if now - max(since, self._surroundings.last_change()) > _patience(self.parameters).total_seconds():
+        if now - max(since, self._surroundings.last_change()) > _longest_standstill(self.parameters).total_seconds():
             raise _Held(*self._journal.latest_findings)
         self.cluster.engine.after(60, partial(self._look_for_hold, pod, states, since))
 
@@ -266,11 +275,11 @@ class Workflow(Rounds):
         Transcript(self._journal.start, self.lines, step).line(self.cluster.now(), text)
 
 
-def _goes_on(result: Result) -> bool:
+def _may_continue(result: Result) -> bool:
     return result.exit == Exit.DONE and result.decision in (None, Decision.ROLL)
 
 
-def _patience(parameters: Parameters) -> timedelta:
+def _longest_standstill(parameters: Parameters) -> timedelta:
     """Return how long a run can stand still and yet go on: all its timers, one after the other."""
     soak = max((pool.soak for pool in parse_canary(parameters.canary).values()), default=timedelta(0))
     stable = max((check.stable_seconds for check in decode(parameters.checks)), default=0)

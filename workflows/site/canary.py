@@ -1,4 +1,10 @@
-"""The config keys `soak` and `approval`, and their conversion to the run parameter `canary`."""
+"""The config keys `soak` and `approval`, and their conversion to the run parameter `canary`.
+
+Both keys slow a rollout down, so that a bad change shows on the first machine. A pool's value overrides the cluster's,
+which overrides the top level's. In the parameter, the empty key holds the settings of all pools without their own:
+
+    {"":{"soak":"10m"},"workers/gpu":{"soak":"1h","afterFirstMachine":true}}
+"""
 
 import json
 from datetime import timedelta

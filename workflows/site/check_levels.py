@@ -61,6 +61,7 @@ def _mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
 def _mistakes_in(
     path: KeyPath, checks: Checks, inherited: Checks, admin_secrets: set[str]
 ) -> Iterator[tuple[KeyPath, str]]:
+    """Yield the mistakes in the checks of one level. `inherited` are the checks of the levels above it."""
     for number, check in enumerate(checks):
         here = (*path, "checks", number)
         if any(check.name == other.name for other in (*inherited, *checks[:number])):

@@ -49,6 +49,7 @@ The lists must be complete for Kubernetes' own groups without a dot, such as the
 unknown resource of such a group is reported as a mistake.
 """
 
+# The grammar of a Kubernetes label selector.
 _WORD = r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?"
 _KEY = rf"(?:[a-z0-9](?:[a-z0-9.-]{{0,251}}[a-z0-9])?/)?{_WORD}"
 _VALUE = rf"\s*(?:{_WORD}\s*)?"
@@ -120,7 +121,7 @@ def passable_query(text: str) -> str:
 def object_mistakes(check: ObjectCheck) -> Iterator[tuple[str, str]]:
     """Yield the config key and the error for each mistake that keeps a check of objects from ever passing."""
     mistakes = list(_request_mistakes(check))
-    with suppress(CelMissing):  # export warns
+    with suppress(CelMissing):  # `export` warns separately that CEL is not installed
         mistakes += _expression_mistakes(check)
     for key, cause, fix in mistakes:
         yield key, f"{cause}, so the check can never pass; {fix}"

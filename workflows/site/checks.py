@@ -34,6 +34,7 @@ Other commands do not pass it, because they must still be able to load a config 
 
 
 def _on_export(validate: Callable[[str], str]) -> Callable[[str, ValidationInfo], str]:
+    """Return a validator that applies `validate` only when the config file is loaded for `export`."""
     return lambda text, info: validate(text) if info.context == FOR_EXPORT else text
 
 
@@ -48,7 +49,7 @@ def _short_text(text: str) -> str:
 
 
 def _valid_expression(text: str) -> str:
-    with suppress(CelMissing):  # export warns, and the pods compile it
+    with suppress(CelMissing):  # without CEL, `export` only warns, and the step compiles the expression
         if reason := why_invalid(text):
             raise ValueError(reason)
     return text

@@ -1,4 +1,8 @@
-"""Derive a cluster's run parameters from the config file."""
+"""Derive a cluster's run parameters from the config file.
+
+The steps never read `rollout.yaml`. Each setting reaches them as a run parameter, whose value is text: a word, a list
+with separators, or JSON.
+"""
 
 from guards.kube.capi.control_planes import registry
 from guards.shared.check_specs import encode
@@ -14,7 +18,7 @@ from workflows.site.volume_levels import declarations_of
 
 
 def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
-    """See `Site.asked_parameters`."""
+    """Return the cluster's `parameters` section, with remediation turned off if its provider cannot use it."""
     adapter = site.adapter_of(cluster)
     inherits_remediation = site.remediation.enabled or "maxRemediations" in site.parameters
     parameters = dict(cluster.parameters)
@@ -24,7 +28,7 @@ def asked_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 
 
 def own_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
-    """See `Site.own_parameters`."""
+    """Return all run parameters that are specific to the cluster, including those derived from other keys."""
     provider = site.provider_of(cluster)
     parameters = asked_parameters(site, cluster)
     if provider != registry.DEFAULT:
@@ -72,5 +76,6 @@ def _storage_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
 
 
 def canary_of(site: SiteKeys, cluster: Cluster) -> str:
+    """Return the run parameter `canary`, which holds the cluster's soak times and approvals."""
     pools: dict[str, Level] = {listed.key: listed.pool for listed in listed_pools(cluster)}
     return canary_parameter(site, cluster, pools)

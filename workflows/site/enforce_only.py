@@ -26,7 +26,7 @@ def require_enforce(site: SiteKeys) -> None:
         for listed in listed_pools(cluster):
             errors += _errors_in(listed.pool, ("clusters", index, *listed.path), subject)
     for index, cluster in watched.items():
-        if not cluster.trigger:  # it would roll out all the same, but unwatched
+        if not cluster.trigger:  # without a gate, Cluster API would still roll out, and no run would watch
             errors.append(_error(("clusters", index, "trigger"), cluster.trigger, f"cluster {cluster.name}"))
     if errors:
         raise ValidationError.from_exception_data("Site", errors)

@@ -1,4 +1,15 @@
-"""Merging and validation of hooks across the top level, clusters and pools."""
+"""Merge and validate the hooks of the config file's three *levels*: the top level, a cluster and a pool.
+
+The levels add up. In each phase, a machine gets these steps, in this order:
+
+1. the hooks of the top level, then those of its cluster, then those of its pool;
+2. the storage steps, which are built-in hooks that the key `storage` adds;
+3. the hooks with `afterStorage`, again level by level.
+
+All clusters share one WorkflowTemplate, which has a single list of hooks for each phase (`in_order`). The run parameter
+`hooks` says which of them apply to each pool (`hooks_parameter`). Within a phase, a name must therefore mean the same
+hook everywhere, and no two pools may list hooks in opposite orders.
+"""
 
 import json
 from collections.abc import Iterator
@@ -15,6 +26,9 @@ from workflows.site.hooks import Hook, Hooks
 from workflows.site.keys import SiteKeys
 from workflows.site.storage_expansion import entries_of, storage_steps
 
+_EVERY_POOL = ""
+"""The key in the run parameter `hooks` for the hooks that apply to every pool of the cluster."""
+
 
 @dataclass(frozen=True)
 class HookFiles:
@@ -24,7 +38,8 @@ class HookFiles:
     importable: bool = True
 
 
-def _levels(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
+def _all_levels(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
+    """Yield every `hooks` section of the config file, with its path."""
     yield ("hooks",), site.hooks
     for index, cluster in enumerate(site.clusters):
         yield ("clusters", index, "hooks"), cluster.hooks
@@ -32,13 +47,13 @@ def _levels(site: SiteKeys) -> Iterator[tuple[KeyPath, Hooks]]:
             yield ("clusters", index, *listed.path, "hooks"), listed.pool.hooks
 
 
-def _names(phase: Phase, *levels: Hooks) -> list[str]:
+def _ordered_names(phase: Phase, *levels: Hooks) -> list[str]:
     """Return the names of the user's hooks in the order in which they run."""
-    early, late = _around_storage(phase, *levels)
+    early, late = _split_at_storage(phase, *levels)
     return list(dict.fromkeys(early + late))
 
 
-def _around_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]:
+def _split_at_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]:
     """Return the names of the hooks that run before the storage steps, and of those that run after them."""
     early: list[str] = []
     late: list[str] = []
@@ -51,11 +66,13 @@ def _around_storage(phase: Phase, *levels: Hooks) -> tuple[list[str], list[str]]
 
 
 def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
-    """Return a cluster's hook names by pool and phase, as JSON for the run parameter `hooks`.
+    """Return a cluster's hook names by pool and phase, as JSON for the run parameter `hooks`. Empty if it has none.
 
-    Empty if it has no hooks. `guards.shared.hooks.hooks_of` explains why a pool repeats some names of its cluster.
+    In this example, every pool runs `backup`, and the pool `gpu` then runs `evict`:
+
+        {"":{"beforeMachine":["backup"]},"workers/gpu":{"beforeMachine":["evict"]}}
     """
-    by_pool = {"": _cluster_hooks(site, cluster)}
+    by_pool = {_EVERY_POOL: _cluster_hooks(site, cluster)}
     for listed in listed_pools(cluster):
         by_pool[listed.key] = _pool_hooks(site, cluster, listed.pool)
     with_hooks = {key: phases for key, phases in by_pool.items() if phases}
@@ -63,24 +80,31 @@ def hooks_parameter(site: SiteKeys, cluster: Cluster) -> str:
 
 
 def _cluster_hooks(site: SiteKeys, cluster: Cluster) -> dict[Phase, list[str]]:
+    """Return the names of the hooks and storage steps that every pool of the cluster runs, by phase."""
     by_phase = {}
     for phase in Phase:
-        early, late = _around_storage(phase, site.hooks, cluster.hooks)
+        early, late = _split_at_storage(phase, site.hooks, cluster.hooks)
         if names := early + storage_steps(site, cluster, phase) + late:
             by_phase[phase] = names
     return by_phase
 
 
 def _pool_hooks(site: SiteKeys, cluster: Cluster, pool: Pool) -> dict[Phase, list[str]]:
+    """Return the names of a pool's own hooks, by phase.
+
+    Each list repeats the cluster's storage steps and `afterStorage` hooks. A run merges it into the cluster's list
+    (`guards.shared.hooks.hooks_of`), and the repeated names show where the pool's hooks belong.
+    """
     by_phase = {}
     for phase in Phase:
-        if names := _names(phase, pool.hooks):
-            early, late = _around_storage(phase, site.hooks, cluster.hooks, pool.hooks)
-            by_phase[phase] = [name for name in early if name in names] + storage_steps(site, cluster, phase) + late
+        if names := _ordered_names(phase, pool.hooks):
+            early, late = _split_at_storage(phase, site.hooks, cluster.hooks, pool.hooks)
+            early_in_pool = [name for name in early if name in names]
+            by_phase[phase] = early_in_pool + storage_steps(site, cluster, phase) + late
     return by_phase
 
 
-def unprepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
+def pools_without_prepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each pool in which no `beforeMachine` hook supplies the `prepared` input of the `afterMachine` hook `name`.
 
     The input comes from the `beforeMachine` hook with the same name. If there is none, the pool must have exactly one
@@ -89,17 +113,24 @@ def unprepared(site: SiteKeys, name: str) -> Iterator[tuple[str, list[str]]]:
     Each item is a description of the pool and the names of its `beforeMachine` hooks.
     """
     for cluster in site.enforced:
-        gated = [listed.pool for listed in listed_pools(cluster) if listed.key not in cluster.exempt.keys]
-        pools = {f"pool {pool.name}": pool.hooks for pool in gated}
-        if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
-            pools["the control plane"] = Hooks()
-        if not cluster.overlay:
-            pools["any unlisted pool"] = Hooks()
-        for pool, pool_hooks in pools.items():
+        for pool, pool_hooks in _gated_pools(site, cluster).items():
             levels = site.hooks, cluster.hooks, pool_hooks
-            before = _names(Phase.BEFORE_MACHINE, *levels)
-            if name in _names(Phase.AFTER_MACHINE, *levels) and name not in before and len(before) != 1:
+            before = _ordered_names(Phase.BEFORE_MACHINE, *levels)
+            has_supplier = name in before or len(before) == 1
+            if name in _ordered_names(Phase.AFTER_MACHINE, *levels) and not has_supplier:
                 yield f"{pool} of cluster {cluster.name}", before
+
+
+def _gated_pools(site: SiteKeys, cluster: Cluster) -> dict[str, Hooks]:
+    """Return the pool-level hooks of each pool that needs permits, by the pool's description for a message."""
+    gated = [listed.pool for listed in listed_pools(cluster) if listed.key not in cluster.exempt.keys]
+    pools = {f"pool {pool.name}": pool.hooks for pool in gated}
+    # A pool that the config file does not list still runs the hooks of the upper levels.
+    if not (cluster.control_plane or cluster.exempt.control_plane) and site.adapter_of(cluster):
+        pools["the control plane"] = Hooks()
+    if not cluster.overlay:
+        pools["any unlisted pool"] = Hooks()
+    return pools
 
 
 def in_order(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
@@ -108,28 +139,34 @@ def in_order(site: SiteKeys, phase: Phase) -> tuple[Hook, ...]:
     The list keeps the order in which each pool runs its hooks. Raise ValueError if the config lists hooks in
     contradictory orders.
     """
-    left: dict[str, Hook] = {}
-    for _, level in _levels(site):
-        left.update({hook.name: hook for hook in level.of(phase)})
-    if not left:
+    remaining: dict[str, Hook] = {}
+    for _, level in _all_levels(site):
+        remaining.update({hook.name: hook for hook in level.of(phase)})
+    if not remaining:
         return ()
-    pairs: set[tuple[str, str]] = set()
-    for cluster in site.clusters:
-        pairs.update(pairwise(_names(phase, site.hooks, cluster.hooks)))
-        for listed in listed_pools(cluster):
-            pairs.update(pairwise(_names(phase, site.hooks, cluster.hooks, listed.pool.hooks)))
+    pairs = _consecutive_pairs(site, phase)
     # A topological sort that keeps the order of the file wherever the pairs leave a choice.
     ordered = []
-    while left:
-        blocked = {later for earlier, later in pairs if earlier in left}
-        name = next((name for name in left if name not in blocked), None)
+    while remaining:
+        blocked = {later for earlier, later in pairs if earlier in remaining}
+        name = next((name for name in remaining if name not in blocked), None)
         if name is None:
             raise ValueError(
-                f"the {phase} hooks {', '.join(left)} are listed in contradictory orders; "
+                f"the {phase} hooks {', '.join(remaining)} are listed in contradictory orders; "
                 "use one order in all clusters and pools, or different names"
             )
-        ordered.append(left.pop(name))
+        ordered.append(remaining.pop(name))
     return tuple(ordered)
+
+
+def _consecutive_pairs(site: SiteKeys, phase: Phase) -> set[tuple[str, str]]:
+    """Return (earlier, later) for every two hooks that some pool runs one after the other."""
+    pairs: set[tuple[str, str]] = set()
+    for cluster in site.clusters:
+        pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks)))
+        for listed in listed_pools(cluster):
+            pairs.update(pairwise(_ordered_names(phase, site.hooks, cluster.hooks, listed.pool.hooks)))
+    return pairs
 
 
 def require_valid_hooks(site: SiteKeys) -> None:
@@ -146,24 +183,29 @@ def _mistakes(site: SiteKeys) -> Iterator[tuple[KeyPath, str]]:
     storage_names: set[str] = set()
     for cluster in site.clusters:
         storage_names.update(entry.name for entry in entries_of(site, cluster))
-    for path, level in _levels(site):
+    for path, level in _all_levels(site):
         for phase, number, hook in level.each():
-            here = (*path, phase.value, number)
-            first_path, first_hook = definitions.setdefault((phase, hook.name), (here, hook))
+            hook_path = (*path, phase.value, number)
+            first_path, first_hook = definitions.setdefault((phase, hook.name), (hook_path, hook))
             if hook.name in storage_names:
-                yield here, f"{hook.name} is the name of a step that `storage` adds; rename the hook"
+                yield hook_path, f"{hook.name} is the name of a step that `storage` adds; rename the hook"
             elif hook.after_storage and phase is not Phase.AFTER_MACHINE:
-                yield here, f"afterStorage is only for afterMachine hooks; remove it from {hook.name}"
+                yield hook_path, f"afterStorage is only for afterMachine hooks; remove it from {hook.name}"
             elif any(hook.name == earlier.name for earlier in level.of(phase)[:number]):
-                yield here, f"{hook.name} is listed more than once; give each {phase} hook its own name"
+                yield hook_path, f"{hook.name} is listed more than once; give each {phase} hook its own name"
             elif dict(hook) != dict(first_hook):
-                where = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in first_path)[1:]
-                yield here, f"{hook.name} is defined differently at {where}; hooks add up, so rename one of them"
+                where = _format_path(first_path)
+                yield hook_path, f"{hook.name} is defined differently at {where}; hooks add up, so rename one of them"
     for phase in Phase:
         try:
             in_order(site, phase)
         except ValueError as error:
             yield (), str(error)
+
+
+def _format_path(path: KeyPath) -> str:
+    """Return a path in the form `clusters[0].hooks`."""
+    return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in path)[1:]
 
 
 def as_hook(code: Any) -> Hook:

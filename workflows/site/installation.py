@@ -60,7 +60,7 @@ Backstop = Annotated[bool | Literal["continue", "all"], BeforeValidator(_known_b
 
 
 def _no_url(value: object) -> object:
-    """The error does not quote the value, which is likely to be the secret URL."""
+    """Require the name of a Secret. The error does not quote the value, which is likely to be the secret URL."""
     if not (isinstance(value, str) and re.fullmatch(DNS_LABEL, value)):
         raise ValueError("expected the name of a Secret, like capi-rollout-ping; the URL goes under its key url")
     return value
@@ -111,7 +111,8 @@ class Image(Part):
 
 def is_placeholder(image: str) -> bool:
     """Return whether an image is a placeholder: at registry.example.org, or the earlier default without a digest."""
-    is_pinned = "@" in image  # then no stranger can supply it, and a release may have that name
+    # With a digest, a stranger cannot substitute the image, and a real release may be published under that name.
+    is_pinned = "@" in image
     return (image.partition(":")[0] == UNPUBLISHED and not is_pinned) or image.startswith("registry.example.org/")
 
 

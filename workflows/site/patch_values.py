@@ -28,6 +28,8 @@ TEXT_MAPS = re.compile(r"sysctls|sysfs|env|environment|params|\w*([Ll]abels|[Aa]
 
 @dataclass(frozen=True, slots=True)
 class Respelled:
+    """A value that the user has `typed` in one way, and that would be `serialized` in another."""
+
     place: Place
     key: str
     typed: str

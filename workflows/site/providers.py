@@ -35,7 +35,10 @@ def _require_cluster_keys_fit(site: SiteKeys, cluster: Cluster) -> None:
 
 
 def _require_account_of_one_provider(site: SiteKeys) -> None:
-    """The top-level account is that of one controller, so the clusters that inherit it must share their provider."""
+    """Raise ValueError unless a top-level `controlPlaneServiceAccount` applies to exactly one provider.
+
+    The account belongs to one controller, so the clusters that inherit it must all use that controller.
+    """
     providers = set()
     for cluster in site.clusters:
         if site.service_account_of(cluster) and not cluster.control_plane_service_account:

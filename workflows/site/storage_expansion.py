@@ -1,4 +1,9 @@
-"""What the `storage` entries add to a cluster's checks, hooks and waivers."""
+"""What the `storage` entries add to a cluster's checks, hooks and waivers.
+
+An entry such as `{kind: rook, disks: wiped}` is shorthand. Its *profile* lists what that storage system needs: health
+checks, *storage steps* that run like hooks around each machine, and waivers of preconditions. This module turns the
+profiles into the same objects that the user's own checks and hooks become.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -50,6 +55,7 @@ def checks_in(entry: Entry) -> tuple[Check, ...]:
 
 
 def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
+    """Return the health checks of all of a cluster's storage systems."""
     waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
     checks: list[Check] = []
     for entry in entries_of(site, cluster):
@@ -58,6 +64,7 @@ def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
 
 
 def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
+    """Tell a LINSTOR check which missing volumes the user has waived. Other checks are returned unchanged."""
     if not isinstance(check.source, LinstorCheck):
         return check
     patterns = [waiver.removeprefix(MISSING_VOLUME) for waiver in waivers if waiver.startswith(MISSING_VOLUME)]
@@ -77,7 +84,10 @@ def storage_steps(site: SiteKeys, cluster: Cluster, phase: Phase) -> list[str]:
 
 
 def storage_hooks(site: SiteKeys, phase: Phase) -> Iterator[StorageHook]:
-    """Yield the storage steps of all clusters in one phase."""
+    """Yield the storage steps of all clusters in one phase.
+
+    Entries of the same name share one template, which gets the longest timeout and the most rights that any needs.
+    """
     all_entries: list[Entry] = []
     for cluster in site.clusters:
         all_entries += entries_of(site, cluster)

@@ -1,4 +1,9 @@
-"""Derive from the config file which scale-downs `protect: strict` holds, and how large one may be."""
+"""Derive from the config file which scale-downs `protect: strict` holds, and how large one may be.
+
+A scale-down normally removes workers without a permit, and so bypasses their checks and hooks. With `protect: strict`,
+the gate also holds the scale-down of each pool that has such a safeguard. `export` stores the results of this module in
+the RolloutPermit's metadata, where the admission policies read them.
+"""
 
 from guards.flags import read_parameters
 from guards.parameters import Scope
@@ -9,24 +14,27 @@ from workflows.site.check_levels import checks_of
 from workflows.site.clusters import Cluster
 from workflows.site.model import Site
 
+_EVERY_POOL = ""
+"""The pool key of a soak time, a check or a hook that applies to the whole cluster."""
+
 
 def held_pools(site: Site, cluster: Cluster) -> HeldPools:
     """Return a strict cluster's worker pools with a soak time, a check, a hook per machine or `localVolumes`."""
     if not site.is_strict(cluster):
         return HeldPools()
     parameters = site.own_parameters(cluster)
-    checked = {check.pool for check in checks_of(site, cluster)}
+    pools_with_checks = {check.pool for check in checks_of(site, cluster)}
     canary = parse_canary(parameters.get("canary", ""))
 
     def is_guarded(key: str) -> bool:
-        settings = canary.get(key) or canary.get("")
+        settings = canary.get(key) or canary.get(_EVERY_POOL)
         has_soak = bool(settings and settings.soak)
-        has_check = "" in checked or key in checked
+        has_check = _EVERY_POOL in pools_with_checks or key in pools_with_checks
         return has_soak or has_check or _has_machine_hooks(parameters, key) or site.preconditions.local_volumes
 
     held = {pool.name: is_guarded(pool_key(Scope.WORKERS, pool.name)) for pool in cluster.workers}
     held |= dict.fromkeys(cluster.exempt.machine_deployments, False)
-    if is_guarded(""):  # the cluster's settings also apply to pools that the config file does not list
+    if is_guarded(_EVERY_POOL):  # the cluster's settings also apply to pools that the config file does not list
         exceptions = [f"!{name}" for name in held if not held[name]]
         return HeldPools(("*", *exceptions))
     return HeldPools(tuple(name for name in held if held[name]))

@@ -1,4 +1,9 @@
-"""Which lines of `volumes` apply to a cluster, and whether they fit the rest of the config file."""
+"""Which lines of `volumes` apply to a cluster, and whether they fit the rest of the config file.
+
+A line, or *declaration*, says what protects the volumes of one driver or StorageClass when a machine is wiped. For
+example, `{driver: nfs, data: external}` says that the data is not on the machines. A line can instead name a health
+check that fails until the data has all its copies.
+"""
 
 from guards.shared.text import did_you_mean
 from guards.shared.volumes import Declaration

@@ -70,7 +70,7 @@ def emit(document: Any, output: Output, *, table: str, name: str, verbatim: bool
     """Print a result to stdout in the format that `output` selects.
 
     JSON and YAML are generated from `document`. For the table and name formats, the text in `table` or `name` is
-    printed.
+    printed. Commands in the table get the program name that the user has typed, unless `verbatim` is set.
     """
     if output is Output.JSON:
         text = json.dumps(document, indent=2, ensure_ascii=False)

@@ -11,6 +11,7 @@ GAP = "  "
 WIDEST = 120
 """Maximum output width in columns. Longer lines are hard to read."""
 _CONFIG_LINE = re.compile(r"`- \{[^`]*\}`")
+"""Matches a line of YAML that a message asks the user to paste, such as `- {kind: rook, disks: wiped}`."""
 
 
 def columns() -> int:
@@ -41,19 +42,19 @@ def table(rows: Sequence[tuple[str, ...]], width: int) -> Iterator[list[str]]:
 
     Empty columns are omitted, and those that do not fit go below their row.
     """
-    filled = [column for column in zip(*rows, strict=True) if any(column[1:])]
-    sizes = [max(map(len, column)) + len(GAP) for column in filled]
-    fitting = max(1, sum(end - len(GAP) <= width for end in accumulate(sizes)))
+    used_columns = [column for column in zip(*rows, strict=True) if any(column[1:])]
+    widths = [max(map(len, column)) + len(GAP) for column in used_columns]
+    fitting_count = max(1, sum(end - len(GAP) <= width for end in accumulate(widths)))
     for row in range(len(rows)):
-        beside = ""
-        below = []
-        for position, column in enumerate(filled):
+        line = ""
+        overflow = []
+        for position, column in enumerate(used_columns):
             heading, cell = column[0], column[row]
-            if position < fitting:
-                beside += cell.ljust(sizes[position])
+            if position < fitting_count:
+                line += cell.ljust(widths[position])
             elif row > 0 and cell:
-                below.append(f"{heading.lower()}: {cell}" if heading else cell)
-        yield [beside.rstrip(), *wrapped(GAP + "; ".join(below), width)]
+                overflow.append(f"{heading.lower()}: {cell}" if heading else cell)
+        yield [line.rstrip(), *wrapped(GAP + "; ".join(overflow), width)]
 
 
 def table_lines(rows: Sequence[tuple[str, ...]], width: int) -> list[str]:

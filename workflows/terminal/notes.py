@@ -14,7 +14,7 @@ Note = str | ClusterNote
 
 
 def merged(notes: Iterable[Note]) -> list[str]:
-    """Return each distinct note in its first place, after the names of all its clusters."""
+    """Return each distinct text once, in order. A text about clusters starts with their names: `a, b: TEXT`."""
     clusters_by_text: dict[str, list[str]] = {}
     for note in dict.fromkeys(notes):
         if isinstance(note, ClusterNote):

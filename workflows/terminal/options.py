@@ -109,7 +109,8 @@ class Which:
 def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Return a decorator that gives a command the shared flags, and one flag for each run parameter.
 
-    The command receives their values in its first argument, a `Which` object.
+    The command receives their values in its first argument, a `Which` object. The run parameters in `without` get no
+    flag.
     """
     specs = tuple(spec for spec in ASKED if spec.name not in without)
     _, *shared = inspect.signature(Which).parameters.values()
@@ -185,6 +186,7 @@ def target(site_file: Path | None, namespace: str | None, arguments: dict[str, s
 
 
 def load_site(path: Path, *, for_export: bool = False) -> "Site":
+    """Load the config file, or raise Problem. `for_export` also rejects a check that can never pass."""
     from workflows.site import SiteError, load
 
     try:

@@ -1,4 +1,8 @@
-"""Detect a change in YAML that kubectl, kustomize and Helm do not all read alike."""
+"""Detect a change in YAML that kubectl, kustomize and Helm do not all read alike.
+
+For example, an unquoted `on` is a boolean in YAML 1.1 and a string in YAML 1.2. If a commit adds or removes such a
+form, two versions of a file can look equal to our parser and still differ for the tool that applies them.
+"""
 
 import re
 from collections import Counter, deque
@@ -7,6 +11,7 @@ from typing import NamedTuple
 
 import yaml
 
+# What precedes an unquoted scalar on its line, and what follows it.
 _VALUE = r"(?:^\s*|[:,-]\s+|[\[{,]\s*)(?:&\S+\s+)?"
 _END = r"(?=\s*(?:$|[,\]}]|:(?:\s|$))|\s#)"
 _FORMS = {

@@ -13,6 +13,7 @@ OF_A_PROGRAM = "# A Python program has changed that config. Export with the prog
 
 
 def was_exported_by_a_program(root: Path) -> bool:
+    """Return whether the overlay in `root` was exported through the Python API, from a changed config."""
     try:
         return OF_A_PROGRAM.rstrip().encode() in read_limited(root / TEMPLATE_PATH)
     except OSError:  # nothing has been exported

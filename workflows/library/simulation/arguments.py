@@ -12,13 +12,14 @@ from workflows.site import Cluster, Site
 
 
 def require_known(noun: str, name: object, known: Collection[str]) -> None:
+    """Raise RunError, with the valid choices, unless `name` is in `known`. `noun` says what it should name."""
     if not isinstance(name, str) or name not in known:
         hint = did_you_mean(str(name), known) or "."
         raise RunError(f"there is no {noun} {name!r}{hint} The {noun}s: {', '.join(known) or 'none'}")
 
 
 def names_in(argument: str, names: Collection[str]) -> list[str]:
-    """Return the names. A type checker would take a single name for a collection of letters."""
+    """Return the names as a list. Reject a single string, which a type checker accepts as a collection of letters."""
     if isinstance(names, str):
         raise RunError(f"{argument} is {names!r}, expected a list such as [{names!r}]")
     return list(names)
@@ -42,6 +43,7 @@ def instant_of(argument: str, value: datetime) -> datetime:
 
 
 def listed_cluster(site: Site, parameters: Parameters) -> Cluster:
+    """Return the config file's entry for the cluster that the run parameters select."""
     clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
     wanted = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
     require_known("cluster", wanted, clusters)
@@ -49,7 +51,11 @@ def listed_cluster(site: Site, parameters: Parameters) -> Cluster:
 
 
 def checks_named(name: str, checks: Collection[Check]) -> list[Check]:
-    """Return the checks of a name, of a `storage` entry, or the one of a pool: `NAME of workers/POOL`."""
+    """Return the checks that `name` selects.
+
+    It is the name of a check, the name of a `storage` entry for all its checks, or `NAME of workers/POOL` for the check
+    of one pool.
+    """
     matching = [check for check in checks if name in (check.key, check.name, check.name.partition("/")[0])]
     if not matching:
         require_known("check", name, [check.key for check in checks])

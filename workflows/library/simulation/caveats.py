@@ -63,7 +63,10 @@ def export_warnings(site: Site) -> list[str]:
 
 
 def limit_warnings(log: list[Line]) -> Iterator[str]:
-    """Repeat the run's own forecasts. Simulated machines are fast, and a simulated Workflow has no size limit."""
+    """Yield a warning for each forecast in the log that the run will exceed its deadline or size limit.
+
+    The simulation can succeed nevertheless, because its machines are fast and its Workflow has no size limit.
+    """
     for line in log:
         if isinstance(line.event, Reported) and line.event.rule == "run-limit":
             yield f"a real run may not finish: {line.text.strip()}"

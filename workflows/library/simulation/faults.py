@@ -1,4 +1,9 @@
-"""The faults that a test can ask for, and their injection into the simulator."""
+"""The faults that a test can ask for, and their injection into the simulator.
+
+A fault is first *armed*: it waits for its trigger, such as the removal of a machine. A fault with a delay is then
+*scheduled*, and finally it is *injected*. Until then it counts as *unused*, so that `simulate` can warn about a fault
+that never happened.
+"""
 
 import math
 from collections.abc import Collection, Iterable
@@ -90,7 +95,10 @@ class Injector:
         return [f"fault {fault._kind} {fault._target}" for fault in self._unused]
 
     def cancel_unused(self) -> None:
-        """Cancel the timed faults at the end of the run. A bad image stays bad, if Cluster API goes on."""
+        """Cancel the faults that have not happened by the end of the run.
+
+        `never_boots` stays armed: in watch mode Cluster API goes on after the run, and the successor must still fail.
+        """
         self._unused = [fault for fault in self._unused if fault._kind == "never_boots"]
 
     def _validate(self, fault: Fault) -> None:
@@ -136,13 +144,13 @@ class Injector:
                 self._failing_until[check] = max(until, self._failing_until.get(check, until))
         elif fault._kind == "broken_daemon_set":
             self.workloads.crashes_on_new_nodes = True
-        elif successor := self._on_host_of(fault._target):
+        elif successor := self._machine_on_host_of(fault._target):
             self._world.plan(successor.name, boot=NEVER)
             self._world.broken.add(successor.name)
 
     def _keep_off(self, original: str) -> None:
         """Switch off the host of this original machine, now and whenever another Machine claims it."""
-        machine = self._on_host_of(original)
+        machine = self._machine_on_host_of(original)
         if machine:
             machine.boots += 1  # cancels the remaining steps of its start
             if machine.node:
@@ -153,8 +161,9 @@ class Injector:
         self._world.once(has_successor, partial(self._keep_off, original))
 
     def _is_reused(self, original: str, previous: str) -> bool:
-        machine = self._on_host_of(original)
+        """Return whether the host of the machine `original` now has a Machine other than `previous`."""
+        machine = self._machine_on_host_of(original)
         return machine is not None and machine.name != previous
 
-    def _on_host_of(self, original: str) -> MachineRecord | None:
+    def _machine_on_host_of(self, original: str) -> MachineRecord | None:
         return next((machine for machine in self._world.machines() if machine.server == self._hosts[original]), None)

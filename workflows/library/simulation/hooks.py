@@ -1,4 +1,9 @@
-"""The hooks of a simulated run: a test's stand-in, the exported program, or an assumed success."""
+"""The hooks of a simulated run. The arguments of `simulate` decide what happens when a hook is due:
+
+- If the test has passed a function for it in `hooks`, that *stand-in* is called in this process.
+- If it is listed in `execute`, its exported program runs in a local process.
+- Otherwise no code runs, and the hook is *assumed* to succeed.
+"""
 
 import ast
 import inspect
@@ -74,6 +79,7 @@ class Hooks:
                 yield f"{phase} hook {name} {difference}"
 
     def _differences(self, phase: Phase, hook: Hook) -> Iterator[str]:
+        """Yield the ways in which this hook's simulated calls may mislead the test's author about a real run."""
         calls = [call for call in self.calls if (call.phase, call.name) == (phase.value, hook.name)]
         if not calls:
             return
@@ -103,6 +109,7 @@ class Hooks:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
     def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> Attempt:
+        """Make one attempt of a hook, record it in `calls`, and return its outcome as Argo would report it."""
         key = phase, name
         hook = self.configured[key]
         values = {value: run_values.get(value, "") for value in hook.values} | hook.with_
@@ -135,6 +142,7 @@ class Hooks:
         return key in self._stand_ins or key in self._executed
 
     def _keys_of(self, wanted: str) -> list[Key]:
+        """Return the hooks that NAME or PHASE/NAME selects. Raise RunError if there is none."""
         keys = [(phase, name) for phase, name in self.configured if wanted in (name, f"{phase}/{name}")]
         if not keys:
             known = [f"{phase}/{name}" if "/" in str(wanted) else name for phase, name in self.configured]
@@ -146,12 +154,12 @@ class Hooks:
 
         settable = {name: value for name, value in values.items() if not is_always_empty(name, phase)}
         try:
-            done = run_hook(self._site, phase.value, hook.name, settable)
+            outcome = run_hook(self._site, phase.value, hook.name, settable)
         except TimeoutExpired:
             return Ending(143, error=f"it exceeded its timeout of {hook.timeout}")  # a pod would get SIGTERM
-        if done:
-            return Ending(result=done.result)
-        return Ending(done.exit_code, error=done.log.strip() or f"exit code {done.exit_code}")
+        if outcome:
+            return Ending(result=outcome.result)
+        return Ending(outcome.exit_code, error=outcome.log.strip() or f"exit code {outcome.exit_code}")
 
 
 def _require_callable(function: Callable[..., object], hook: Hook) -> None:

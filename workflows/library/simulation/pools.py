@@ -20,7 +20,8 @@ def blueprint_for(site: Site, cluster: Cluster, wanted: Mapping[str, int]) -> tu
     control_plane_name = blueprint.control_plane.name
     sizes = _merge_sizes(cluster, control_plane_name, wanted)
     assumed = [name for name, size in sizes.items() if size is None]
-    # The simulator identifies pools by name alone, and hooks and checks refer to that of the workers.
+    # The simulator identifies pools by name alone. If a worker pool has the control plane's name, rename the control
+    # plane, because hooks and checks refer to a worker pool by its name.
     if control_plane_name in sizes:
         control_plane_name += "-cp"
     control_plane = _pool(control_plane_name, sizes.pop(CONTROL_PLANE))
@@ -52,7 +53,11 @@ def _is_misspelled_control_plane(name: str) -> bool:
 
 
 def _require_complete(added: str, wanted: Collection[str], configured: Collection[str]) -> None:
-    """A config need not name every pool. But while the test omits one that it does name, a new name may be a typo."""
+    """Raise RunError if the test adds a pool without also listing all the worker pools of the config.
+
+    A config need not name every pool, so a new name can be valid. But if a configured pool is omitted, the new name may
+    be a misspelling of it.
+    """
     omitted = [name for name in configured if name not in wanted]
     if not omitted:
         return

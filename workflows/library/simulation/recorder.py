@@ -29,12 +29,14 @@ class Recorder:
         self._record_change()
 
     def follow_until_quiet(self) -> None:
+        """Advance the simulation until no machine has changed for QUIET seconds."""
         recorded = 0
         while recorded != len(self.moments):
             recorded = len(self.moments)
             self._world.advance(QUIET)
 
     def record(self) -> None:
+        """Append a Moment with the cluster's present objects, on which a test can call the public guards."""
         now = self._world.now()
         objects = self._world.objects()
 

@@ -39,7 +39,8 @@ from workflows.site.model import exportable
 
 _LEFT_OUT = ("preconditions", "requiredConditions", "rebootFreed")
 """The run parameters that need objects or controllers which the simulator lacks."""
-# Polls take most of a simulation's time, so there are fewer. Each change and each timer still causes one.
+# Polls take most of a simulation's time, so a simulated run polls less often than a real one. Each change and each
+# timer still causes a poll.
 _POLL_INTERVAL = "2m"
 _LAG = 5.0
 
@@ -147,6 +148,7 @@ def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
 
 
 def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
+    """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
     values = {
         "pollInterval": _POLL_INTERVAL,
         **defaults_of(site, cluster.namespace, cluster.name),
