@@ -1,5 +1,6 @@
 """Read the names and validity period of an X.509 certificate. Nothing is verified here: TLS connections do that."""
 
+import warnings
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
@@ -41,7 +42,10 @@ def values(name: Name, kind: str) -> list[str]:
 
 def _parse(load: Callable[[bytes], x509.Certificate], data: bytes) -> Certificate:
     try:
-        parsed = load(data)
+        with warnings.catch_warnings():
+            # Cluster API gives its CAs the serial number 0, and a user can do nothing about that.
+            warnings.filterwarnings("ignore", "Parsed a .*serial number")
+            parsed = load(data)
         return Certificate(
             _name(parsed.issuer), _name(parsed.subject), parsed.not_valid_before_utc, parsed.not_valid_after_utc
         )

@@ -36,6 +36,13 @@ def test_certificate_parser_handles_an_empty_issuer_and_a_subject_with_a_multi_v
     assert (values(read.subject, "O"), read.issuer) == (["os:admin"], ())
 
 
+@pytest.mark.filterwarnings("error")
+def test_serial_number_zero_of_cluster_apis_cas_causes_no_warning() -> None:
+    zero = WHOLE.replace(b"\x02\x01\x01", b"\x02\x01\x00", 1)  # the first INTEGER 1
+    assert zero != WHOLE
+    assert from_der(zero) == from_der(WHOLE)
+
+
 @pytest.mark.parametrize("year", [1950, 1999, 2000, 2049, 2050, 2099])
 def test_validity_dates_are_parsed_from_1950_to_2099(year: int) -> None:
     """From 2050 on, certificates encode the year with four digits."""
