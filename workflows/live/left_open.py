@@ -96,6 +96,9 @@ def _retries(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
     if not _may_need_a_retry(situation, record):
         return ()
     retries = retry_runs(situation.poll, [record])
+    # Workloads do not hold the successor itself. If no step is needed to make it go next, an ordinary run replaces it.
+    if record.awaits_only_workloads and all(len(retry.steps) == 1 for retry in retries):
+        return tuple(without_the_lead(retry) for retry in retries)
     if can_submit(situation) and not _has_failed_otherwise(situation) and not _seemed_to_work(situation, record):
         return retries
     return tuple(without_the_lead(retry) for retry in retries)

@@ -51,7 +51,8 @@ def test_ordinary_run_finishes_a_revert(pool, checked):
     print(lab.explain(lab.runs[0]))
     lab.revert(pool)
     lab.advance(5)
-    print(lab.explain(lab.runs[0]))
+    advice = lab.explain(lab.runs[0])
+    assert "--machine" not in re.search("capi-rollout submit .*", advice)[0], advice
     lab.run().succeeded()
     assert lab.removed == [f"{pool}-1", f"{pool}-4"]
 
