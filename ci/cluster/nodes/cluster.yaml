@@ -1,4 +1,4 @@
-# A kubeadm cluster of 3 + 3 containers without a spare. `scripts/cluster nodes` fills in the variables.
+# A kubeadm cluster of containers without a spare, and its control plane. `scripts/cluster nodes` fills in the variables.
 apiVersion: v1
 kind: Namespace
 metadata: {name: ${name}}
@@ -53,6 +53,7 @@ spec:
       backend:
         docker:
           customImage: "${image}"
+          preLoadImages: ${preloaded}
           extraMounts: [{hostPath: /var/run/docker.sock, containerPath: /var/run/docker.sock}]  # to manage itself
 ---
 apiVersion: controlplane.cluster.x-k8s.io/v1beta2
@@ -82,31 +83,7 @@ spec:
     initConfiguration:
       skipPhases: [addon/coredns]
       nodeRegistration: &node
+        taints: ${taints}
         imagePullPolicy: Never  # a node image of kind has them all
         kubeletExtraArgs: [{name: fail-cgroupv1, value: "false"}]
     joinConfiguration: {nodeRegistration: *node}
----
-apiVersion: bootstrap.cluster.x-k8s.io/v1beta2
-kind: KubeadmConfigTemplate
-metadata: {name: ${name}, namespace: ${name}}
-spec:
-  template:
-    spec:
-      files: [{path: /etc/lab-network.sh, encoding: base64, content: ${network}}]
-      preKubeadmCommands: [sh /etc/lab-network.sh]
-      joinConfiguration: {nodeRegistration: {kubeletExtraArgs: [{name: fail-cgroupv1, value: "false"}]}}
----
-apiVersion: cluster.x-k8s.io/v1beta2
-kind: MachineDeployment
-metadata: {name: ${name}-workers, namespace: ${name}}
-spec:
-  clusterName: ${name}
-  replicas: 3
-  selector: {matchLabels: {}}
-  rollout: {strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}}
-  template:
-    spec:
-      clusterName: ${name}
-      version: ${version}
-      bootstrap: {configRef: {apiGroup: bootstrap.cluster.x-k8s.io, kind: KubeadmConfigTemplate, name: ${name}}}
-      infrastructureRef: {apiGroup: infrastructure.cluster.x-k8s.io, kind: DevMachineTemplate, name: ${name}}

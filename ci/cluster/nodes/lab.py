@@ -1,6 +1,7 @@
 """Create a test workload cluster of real kubeadm nodes in Docker, its kind management cluster, and its rollout.yaml."""
 
 import base64
+import json
 import os
 import re
 import shutil
@@ -23,6 +24,9 @@ HERE = Path(__file__).parent
 SOCKET = "/var/run/docker.sock"
 SOCKET_MOUNT = {"hostPath": SOCKET, "containerPath": SOCKET}
 """The kind node's mount of the Docker socket, through which Cluster API's Docker backend creates machines."""
+CONTROL_PLANE_TAINT = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
+PRELOADED_IMAGE = f"localhost/capi-rollout/guards:{__version__}"
+"""The step image on the nodes of a cluster without workers. `install` refuses its usual name, a placeholder."""
 NAME = r"[a-z]([a-z0-9-]{0,18}[a-z0-9])?"
 """The pattern of a valid test cluster name. The name must be short, because it is part of each node's host name."""
 
@@ -38,15 +42,21 @@ def up(name: str) -> None:
     create(name, pulled.node_image())
 
 
-def create(name: str, image: str, control_planes: int = 3) -> None:
+def create(name: str, image: str, control_planes: int = 3, workers: int = 3) -> None:
     """Create the workload cluster from this node image if it is missing, and wait until all machines are Ready."""
     folder(name).mkdir(parents=True, exist_ok=True)
     (folder(name) / "rollout.yaml").write_text(yaml.safe_dump(site(name), sort_keys=False))
-    if not kube.kubectl("-n", name, "get", "machinedeployments", "-o", "name"):
+    pools = {f"kubeadmcontrolplane/{name}-cp": control_planes}
+    if workers:
+        pools[f"machinedeployment/{name}-workers"] = workers
+    else:
+        docker.shows("docker", "tag", kind.STEP_IMAGE, PRELOADED_IMAGE)
+    existing = kube.kubectl("-n", name, "get", *pools, "--ignore-not-found", "-o", "name").split()
+    if len(existing) < len(pools):
         version = docker.shows("docker", "run", "--rm", "--entrypoint=cat", image, "/kind/version").strip()
-        kube.apply(manifest(name, image, version, control_planes))
+        kube.apply(manifest(name, image, version, control_planes, workers))
     say(f"waiting for the machines; watch them: kubectl -n {name} get machines -w")
-    for pool, count in (f"kubeadmcontrolplane/{name}-cp", control_planes), (f"machinedeployment/{name}-workers", 3):
+    for pool, count in pools.items():
         kube.kubectl("-n", name, "wait", pool, f"--for=jsonpath={{.status.readyReplicas}}={count}", "--timeout=20m")
     encoded = kube.kubectl("-n", name, "get", "secret", f"{name}-kubeconfig", "-o", "jsonpath={.data.value}")
     (folder(name) / "kubeconfig").touch(mode=0o600)
@@ -85,11 +95,22 @@ def management_cluster() -> None:
         kind.up("capi", (), config)
 
 
-def manifest(name: str, image: str, version: str, control_planes: int = 3) -> str:
-    network = base64.b64encode((HERE / "network.sh").read_bytes()).decode()
-    template = Template((HERE / "cluster.yaml").read_text())
-    size = {"control_planes": control_planes, "surge": 0 if control_planes >= 3 else 1}  # the provider's own rule
-    return template.substitute(size, name=name, image=image, version=version, network=network)
+def manifest(name: str, image: str, version: str, control_planes: int = 3, workers: int = 3) -> str:
+    """Return the cluster's objects. Without workers, the control plane accepts every pod, including those of a run."""
+    text = (HERE / "cluster.yaml").read_text()
+    if workers:
+        text += "---\n" + (HERE / "workers.yaml").read_text()
+    return Template(text).substitute(
+        name=name,
+        image=image,
+        version=version,
+        network=base64.b64encode((HERE / "network.sh").read_bytes()).decode(),
+        control_planes=control_planes,
+        surge=0 if control_planes >= 3 else 1,  # the provider's own rule
+        workers=workers,
+        taints=json.dumps([CONTROL_PLANE_TAINT] if workers else []),
+        preloaded=json.dumps([] if workers else [PRELOADED_IMAGE]),
+    )
 
 
 def site(name: str) -> dict[str, object]:

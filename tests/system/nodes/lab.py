@@ -133,6 +133,7 @@ class Lab:
             # `init` leaves a cluster with a single control-plane machine in watch mode, but its workers can be gated.
             "sed -i '/enforce: false/d; s/^protect: false/protect: strict/' rollout.yaml",
             "sed -i '/^backstop:/d' rollout.yaml",  # the tests decide when a run starts
+            "sed -i '/^  images: true/d' rollout.yaml",  # it would contact public registries
             *(f"echo '{line}' >> rollout.yaml" for line in (f"storage: [{storage}]", *lines)),
             "capi-rollout connect --yes",
             "capi-rollout export",
@@ -199,12 +200,14 @@ class Lab:
     def leaving(self) -> list[str]:
         return [name for name, each in self.machines().items() if "deletionTimestamp" in each["metadata"]]
 
-    def wait_until_settled(self) -> None:
+    def wait_until_settled(self, count: int = 6) -> None:
         def settled() -> bool:
             machines = self.machines().values()
-            return len(machines) == 6 and all(holds(each, "Available") and holds(each, "UpToDate") for each in machines)
+            return len(machines) == count and all(
+                holds(each, "Available") and holds(each, "UpToDate") for each in machines
+            )
 
-        wait_for("six machines are available and up to date", settled)
+        wait_for(f"{count} machines are available and up to date", settled)
 
     def addresses(self, pool: str) -> list[str]:
         return sorted(self.containers(pool).values())

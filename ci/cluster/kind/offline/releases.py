@@ -21,10 +21,18 @@ TYPES = {
     "control-plane": "ControlPlaneProvider",
     "infrastructure": "InfrastructureProvider",
 }
+IMAGE_NAMES = {"core": "cluster-api-controller", "kcp": "kubeadm-control-plane-controller"}
+"""The published names by which `install` and `doctor` recognize the controllers of a kubeadm cluster."""
+PATIENT_ELECTION = [
+    "--leader-elect-lease-duration=30s",
+    "--leader-elect-renew-deadline=25s",
+    "--leader-elect-retry-period=4s",
+]
+"""About twice the defaults, because all nodes share a few cores. The Talos providers lack these flags."""
 
 
 def image_of(provider: capi.Provider) -> str:
-    return f"localhost/{provider.binary}:{pins()[provider.pin]}"
+    return f"localhost/{IMAGE_NAMES.get(provider.name, provider.binary)}:{pins()[provider.pin]}"
 
 
 def argo_manifest(folder: Path) -> Path:
@@ -41,26 +49,29 @@ def argo_manifest(folder: Path) -> Path:
     return path
 
 
-def clusterctl_config(folder: Path) -> Path:
+def clusterctl_config(folder: Path, *, leader_election: bool = False) -> Path:
     """Write a local repository for each provider and a clusterctl config that lists them. Return the config's path."""
     kinds = write(folder / "cert-manager/v1.0.0/cert-manager.yaml", map(definition, ("Issuer", "Certificate")))
     config = {
-        "providers": [repository(provider, folder) for provider in capi.PROVIDERS],
+        "providers": [repository(provider, folder, leader_election=leader_election) for provider in capi.PROVIDERS],
         "cert-manager": {"url": str(kinds), "version": kinds.parent.name},
         "CLUSTERCTL_DISABLE_VERSIONCHECK": "true",
     }
     return write(folder / "clusterctl.yaml", [config])
 
 
-def repository(provider: capi.Provider, folder: Path) -> Object:
+def repository(provider: capi.Provider, folder: Path, *, leader_election: bool) -> Object:
     """Write one provider's LABEL/VERSION/ folder and return its entry for the clusterctl config."""
     version = pins()[provider.pin]
     objects = provider.published()
     manager = only("Deployment", objects)
     container = manager["spec"]["template"]["spec"]["containers"][0]
     container |= {"image": image_of(provider), "imagePullPolicy": "Never"}
-    # Host load must not restart a manager: one of them holds the in-memory machines.
-    container["args"] = [each for each in container["args"] if "leader-elect" not in each]
+    if not leader_election:
+        # Host load must not restart a manager: one of them holds the in-memory machines.
+        container["args"] = [flag for flag in container["args"] if "leader-elect" not in flag]
+    elif provider.pin == "CAPI_VERSION":
+        container["args"] += PATIENT_ELECTION
     container.pop("livenessProbe", None)
     if provider.name == "dev":  # it saves images in /tmp, which our image lacks
         container["volumeMounts"].append({"name": "tmp", "mountPath": "/tmp"})  # noqa: S108  inside the container

@@ -1,4 +1,4 @@
-"""Build the node images of an upgrade, for two Kubernetes minor versions. Both hold the storage systems and CoreDNS."""
+"""Build further node images: two Kubernetes minor versions with a database and CoreDNS, and one with Rook."""
 
 import tarfile
 import tempfile
@@ -13,6 +13,7 @@ from ci.image.debian import HOST
 
 CURRENT = f"localhost/kind-node:{pins()['K8S_VERSION']}"
 PREVIOUS = f"localhost/kind-node:{pins()['K8S_PREVIOUS_VERSION']}"
+WITH_ROOK = "localhost/kind-node:rook"
 OPERATOR = f"localhost/cloudnative-pg:{pins()['CNPG_VERSION']}"
 COREDNS = f"localhost/coredns:{pins()['COREDNS_VERSION']}"
 POSTGRES_MAJOR = 15
@@ -25,7 +26,7 @@ CEPH_USER = 167
 
 
 def provide() -> None:
-    """Build both images from the offline node image, once per Docker daemon."""
+    """Build both images of an upgrade from the offline node image, once per Docker daemon."""
     if docker.shows("docker", "images", "--quiet", PREVIOUS):
         return
     with tempfile.TemporaryDirectory(dir=images.FETCHED) as name:
@@ -36,11 +37,19 @@ def provide() -> None:
         images.archive(scratch, COREDNS, "coredns", "coredns")
         operator(scratch)
         postgres(scratch)
-        rook(scratch)
         folders = {"bin": BIN, "images": scratch, "fetched": images.FETCHED, "here": Path(__file__).parent}
-        folders |= {"ceph": ceph.ROOT}
         derive(CURRENT, images.NODE, folders, "add_programs")
         derive(PREVIOUS, CURRENT, folders, "downgrade")
+
+
+def provide_rook() -> None:
+    """Build the image with Rook and Ceph from the offline node image, once per Docker daemon."""
+    if docker.shows("docker", "images", "--quiet", WITH_ROOK):
+        return
+    with tempfile.TemporaryDirectory(dir=images.FETCHED) as name:
+        rook(Path(name))
+        folders = {"bin": BIN, "images": Path(name), "ceph": ceph.ROOT, "here": Path(__file__).parent}
+        derive(WITH_ROOK, images.NODE, folders, "add_rook")
 
 
 def operator(folder: Path) -> None:

@@ -17,13 +17,13 @@ NAME = "nodes"
 
 @pytest.fixture(scope="session")
 def management() -> None:
-    """Start the management cluster with this checkout's step image, and build the node images."""
+    """Start the management cluster with this checkout's step image."""
     assert registry.is_offline(), "these tests need their own Docker daemon; next: scripts/test --nodes"
     nodes.management_cluster()
-    upgradable.provide()
 
 
 def settled(image: str) -> Lab:
+    upgradable.provide()
     if not (nodes.folder(NAME) / "kubeconfig").exists():
         nodes.create(NAME, image)
     lab = Lab(NAME)

@@ -1,17 +1,14 @@
 """Cluster API, Argo and the run live in the cluster that they replace."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from ci.cluster.kind import pulled
 from ci.cluster.kind.cluster import STEP_IMAGE
-from ci.cluster.kind.offline import registry
-from ci.cluster.settings import pins
 from tests.system.nodes.lab import Lab, execute, log
 from tests.system.nodes.observation import observed
+from tests.system.nodes.pivot import move_into_itself
 
 pytestmark = pytest.mark.nodes
 
@@ -21,19 +18,6 @@ def movable_lab(doomed_lab: Lab) -> Iterator[Lab]:
     """Remove the containers afterwards. The management cluster no longer knows them, and later tests need it to."""
     yield doomed_lab
     execute("kind", "delete", "cluster", "--name", doomed_lab.name)
-
-
-def move_into_itself(lab: Lab, folder: Path) -> None:
-    releases, target = registry.provide(folder), lab.workload.kubeconfig
-    config = releases["CLUSTERCTL_CONFIG"]
-    providers = {name: pins()[pin] for name, pin in pulled.PROVIDERS.items() if "talos" not in name}
-    if not lab.workload("get", "namespace", "argo", "--ignore-not-found"):
-        lab.workload("create", "namespace", "argo")
-        replace(lab.workload, namespace="argo")("apply", "--server-side", "-f", releases["ARGO_MANIFEST"])
-        execute(*pulled.init(providers, config), f"--kubeconfig={target}")
-    # `move` requires the same providers on both sides, and the lab needs none for Talos.
-    execute("clusterctl", "delete", f"--config={config}", "--bootstrap=talos", "--control-plane=talos")
-    execute("clusterctl", "move", f"--config={config}", f"--namespace={lab.name}", f"--to-kubeconfig={target}")
 
 
 def load_step_image(lab: Lab) -> None:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterator
 
 import pytest
+import yaml
 
 from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
@@ -19,7 +20,8 @@ SUBMIT = "capi-rollout submit --scope workers --watch"
 
 @pytest.fixture(scope="module")
 def rook(management: None) -> Iterator[Rook]:
-    nodes.create(NAME, upgradable.CURRENT, control_planes=1)  # no test here replaces it, and Ceph needs the cores
+    upgradable.provide_rook()
+    nodes.create(NAME, upgradable.WITH_ROOK, control_planes=1)  # no test here replaces it, and Ceph needs the cores
     with installation.running(Lab(NAME)) as running:
         yield running
     nodes.remove(NAME)
@@ -59,6 +61,19 @@ def test_every_disk_is_wiped_and_one_that_rook_does_not_take_stops_the_rollout_u
         assert f'skipping device "{host.disk.name}"' in rook.type(look)
         wipe(host)
         rook.type(restart)
+        finish(rook, old)
+    assert original.isdisjoint(rook.osds())
+    assert objects["objects"] > 1000
+    assert objects["lost"] == 0
+
+
+def test_waiting_for_workloads_needs_no_waiver_with_wiped_disks(rook: Rook) -> None:
+    lab, old, original = rook.lab, rook.lab.machines("workers"), rook.osds()
+    lab.guard("{kind: rook, disks: wiped, grace: 30s}")
+    assert yaml.safe_load((lab.folder / "rollout.yaml").read_text())["preconditions"]["workloads"]
+    rook.hosts.changes += [(wipe,), (wipe, rename), (wipe,)]
+    with rook.written_to() as objects:
+        lab.change_workers(AWAIT_HOST)
         finish(rook, old)
     assert original.isdisjoint(rook.osds())
     assert objects["objects"] > 1000
