@@ -1,4 +1,8 @@
-"""Find what `verify` reports after a range and did not report before it."""
+"""Find what `verify` reports after a range and did not report before it.
+
+An edit can break an object that it does not touch, for example by removing a Secret that the object needs. So the rules
+are evaluated at both commits, and their findings are compared without line numbers.
+"""
 
 import re
 from collections.abc import Iterator

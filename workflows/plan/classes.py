@@ -1,4 +1,8 @@
-"""Detection of the ClusterClass pools whose machines a commit replaces."""
+"""Detection of the ClusterClass pools whose machines a commit replaces.
+
+These pools have no manifests of their own: Cluster API generates them from the Cluster's `spec.topology`. They are
+reconstructed here for both commits. A `Seen` is the Cluster at one commit, with the tree that has its class.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -15,7 +19,7 @@ def of_class(after: Seen, before: Seen) -> list[Change]:
     Empty if the Cluster has no ClusterClass. Raises Malformed.
     """
     edited = {pool.name: pool for pool, _ in rolling(after, before)}
-    manifests = edited | _pools(after)  # the latter have their strategies
+    manifests = edited | _pools(after)  # `_pools` wins, because its manifests include the rollout strategy
     new_version = after.cluster.root.text(*topology.TOPOLOGY, "version")
     old_version = before.cluster.root.text(*topology.TOPOLOGY, "version")
 

@@ -1,4 +1,7 @@
-"""Predict from git which clusters are in enforce mode when a commit is applied, and what starts their rollout."""
+"""Predict from git which clusters are in enforce mode when a commit is applied, and what starts their rollout.
+
+A gap is a pool that its cluster's gate does not hold. A `Place` identifies a Cluster in the repository.
+"""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 

@@ -1,4 +1,9 @@
-"""Collect the findings about a git range, and keep those that it causes or needs."""
+"""Collect the findings about a git range, and keep those that it causes or needs.
+
+A repository may have many old problems, and the plan of a pull request should not list them all. A finding is shown if
+the range introduces it, or if it stands in the way of a rollout that the range starts. The others are only counted. A
+`Candidate` is a finding together with that decision.
+"""
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -25,26 +30,27 @@ def findings(accounting: Accounting, since: str, rolled: Rolled, missing: list[M
     """Return the findings that concern the range, and the number of the others."""
     after = accounting.machines.after
     before = accounting.machines.before
-    of_the_tree = list(_of_the_tree(accounting, rolled))
-    candidates = [*of_the_tree, *_of_the_change(after, before, since, rolled, missing)]
+    tree_candidates = list(_tree_candidates(accounting, rolled))
+    candidates = [*tree_candidates, *_change_candidates(after, before, since, rolled, missing)]
 
-    of_rules = list(of_rollouts(after, rolled))
-    of_rules += _newly_caused(after, before, candidates + of_rules)
+    rule_candidates = list(of_rollouts(after, rolled))
+    rule_candidates += _newly_caused(after, before, candidates + rule_candidates)
     # A missing template is a broken reference too, and has been reported in more detail.
     duplicates = {("reference", template.finding.place, template.reference.kind) for template in missing}
-    for finding, is_relevant in of_rules:
+    for finding, is_relevant in rule_candidates:
         if (finding.rule, finding.place, finding.missing) not in duplicates:
             candidates.append(Candidate(finding, is_relevant))
 
     # A doubt needs no warning if a finding at the same place gives its cause.
-    explained = {finding.place for finding in _relevant(of_the_tree) if finding.rule != "unread"}
+    explained = {finding.place for finding in _relevant(tree_candidates) if finding.rule != "unread"}
     doubts = [doubt for doubt in accounting.doubts if doubt.at not in explained]
     shown = [*warnings(doubts, since), *accounting.findings, *_relevant(candidates)]
     hidden = {_key(candidate.finding) for candidate in candidates} - {_key(finding) for finding in shown}
     return shown, len(hidden)
 
 
-def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Candidate]:
+def _tree_candidates(accounting: Accounting, rolled: Rolled) -> Iterator[Candidate]:
+    """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
     after = accounting.machines.after
     yield from build_problems(accounting, after, accounting.machines.before, _rolling_appliers(after, rolled))
 
@@ -57,7 +63,7 @@ def _of_the_tree(accounting: Accounting, rolled: Rolled) -> Iterator[Candidate]:
     # A cluster that rolls out may be the one that has no gate, because the config file misspells it.
     for finding in uncovered.misnamed(after):
         yield Candidate(finding, is_relevant=bool(rolled) or finding.object in touched)
-    # Nobody may learn only from the next change of machines that the gate misses them.
+    # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
     for finding in gate.ungated(after):
         yield Candidate(finding, is_relevant=True)
 
@@ -73,9 +79,10 @@ def _rolling_appliers(tree: Tree, rolled: Rolled) -> set[Applier]:
     }
 
 
-def _of_the_change(
+def _change_candidates(
     after: Tree, before: Tree, since: str, rolled: Rolled, missing: list[Missing]
 ) -> Iterator[Candidate]:
+    """Yield the findings that come from comparing the two commits."""
     for rule in OF_A_CHANGE:
         if rule is pruned.pruned:
             continue  # the plan lists those pools itself
@@ -90,11 +97,11 @@ def _of_the_change(
 def _newly_caused(after: Tree, before: Tree, candidates: list[Candidate]) -> Iterator[Candidate]:
     """Yield the new findings that are not shown already."""
     shown = {_key(finding) for finding in _relevant(candidates)}
-    of_builds = set(broken(after))
+    build_findings = set(broken(after))
     for finding in caused(after, before):
         if _key(finding) in shown:
             continue
-        if finding in of_builds:  # `build_problems` has kept each build error that can affect a machine
+        if finding in build_findings:  # `build_problems` has kept each build error that can affect a machine
             finding = replace(finding, level=Level.WARNING)
         yield Candidate(finding, is_relevant=True)
 

@@ -1,4 +1,8 @@
-"""Report the changes that do less than their author probably intends."""
+"""Report the changes that do less than their author probably intends.
+
+For example, editing a bootstrap template in place replaces no machine, because only new machines read it. Conversely,
+renaming a template without editing it replaces every machine with an identical one.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 

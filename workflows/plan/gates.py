@@ -23,7 +23,10 @@ class _Gate(NamedTuple):
 
 
 def gate_changes(after: Tree, before: Tree, accounting: Accounting) -> Iterator[Insight]:
-    """Yield a notice for each new gate. A removed gate is recorded as a doubt: it may be holding a rollout now."""
+    """Yield a notice for each new gate, and record each removed gate in `accounting` as a change of unknown effect.
+
+    The removed gate may be holding outdated machines right now, which the files do not show.
+    """
     # Gates are counted, because several management clusters can each have a cluster of the same name.
     new_counts = Counter(gate for gate, _ in _gates(after))
     old_gates = list(_gates(before))

@@ -36,5 +36,6 @@ def _in_order(parameter: str, phase: Phase) -> list[str]:
 
 
 def _with_pools(parameter: str, phase: Phase, name: str) -> str:
+    """Return the hook's name, followed by its pools unless it applies to the whole cluster (the pool key "")."""
     pools = [pool for pool, phases in parse_hooks(parameter).items() if name in phases.get(phase, ())]
     return name if "" in pools else f"{name} ({', '.join(pools)})"

@@ -28,14 +28,17 @@ PoolNames = dict[Place, tuple[str, ...]]
 
 
 def distinct_findings(relevant: list[Finding], changed: Rolled, gated: PoolNames, exempt: PoolNames) -> list[Finding]:
-    """Return each finding once, at the level that it has behind the gates."""
+    """Return each finding once, and lower to warnings the errors that a gate makes harmless.
+
+    The keys of `gated` are the clusters in enforce mode. `exempt` has the exempt pools of each cluster.
+    """
     postponed: set[str] = set()
     for place in gated:
         postponed.update(_postponed_pools(changed.get(place, []), exempt[place]))
     all_gated = changed.keys() <= gated.keys()
     distinct: dict[tuple[str, str, str], Finding] = {}
     for finding in relevant:
-        subject = "" if finding.rule == "parallel-deployments" else finding.object  # that one names all its pools
+        subject = "" if finding.rule == "parallel-deployments" else finding.object  # its text names all the pools
         distinct.setdefault((finding.rule, subject, finding.text), _adjust_level(finding, postponed, gated=all_gated))
     return list(distinct.values())
 
@@ -51,7 +54,8 @@ def _postponed_pools(changes: list[Change], exempt: tuple[str, ...]) -> list[str
 
 
 def _adjust_level(finding: Finding, postponed: set[str], *, gated: bool) -> Finding:
-    if gated and finding.rule == "waves":  # behind the gate, the wrong order costs a `submit` and no machine
+    # If the sync waves are in the wrong order, the gate still holds the machines. At worst, a run must be submitted.
+    if gated and finding.rule == "waves":
         return replace(finding, level=Severity.WARNING)
     is_error = finding.level is Severity.ERROR and finding.rule in OF_A_STRATEGY
     if is_error and finding.object.startswith(MACHINE_DEPLOYMENT.name) and name_in(finding) in postponed:

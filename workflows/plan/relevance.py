@@ -1,4 +1,9 @@
-"""Separate the build and parse problems that a range causes or needs from old ones and those of other applications."""
+"""Separate the build and parse problems that a range causes or needs from old ones and those of other applications.
+
+A broken kustomization of some application must not fail the plan of a cluster upgrade, but a broken kustomization of
+the cluster must. An applier (an Application, a Flux object or a folder) is relevant if it applies Cluster API objects,
+hosts or the gate. So are its suppliers: the appliers that it depends on, or that apply its manifest or its inputs.
+"""
 
 import os
 import re
@@ -139,19 +144,19 @@ def build_problems(
     appliers = [applier for applier in after.subjects if applier.label in sources.labels]
     changing = {applier.label for applier in rolling} | {change.applier.label for change in changes}
 
-    of_the_range = set(_of_builds(after, before, appliers, changing & sources.direct, accounting.touched))
-    of_the_range.update(_of_changed_files(after, before, accounting.commits.changed))
-    of_suppliers = set(_errors_of_suppliers(after, appliers)) if rolling or unlisted else set()
+    range_problems = set(_applier_problems(after, before, appliers, changing & sources.direct, accounting.touched))
+    range_problems.update(_relevant_parse_problems(after, before, accounting.commits.changed))
+    supplier_errors = set(_errors_of_suppliers(after, appliers)) if rolling or unlisted else set()
     for problem in problems:
-        if problem in of_the_range:
+        if problem in range_problems:
             yield Candidate(problem, is_relevant=True)
-        elif problem in of_suppliers:  # an old error there neither starts nor stops this rollout
+        elif problem in supplier_errors:  # an old error there neither starts nor stops this rollout
             yield Candidate(replace(problem, level=Level.WARNING), is_relevant=True)
         else:
             yield Candidate(problem, is_relevant=False)
 
 
-def _of_builds(
+def _applier_problems(
     after: Tree, before: Tree, appliers: list[Applier], changing: set[str], touched: set[str]
 ) -> Iterator[Finding]:
     """Yield the problems of these appliers that concern the range.
@@ -172,7 +177,7 @@ def _of_builds(
 
 def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[Finding]:
     for applier in appliers:
-        if not any(map(has_machines, applier.objects)):  # else it is that of another cluster
+        if not any(map(has_machines, applier.objects)):  # an applier with pools of its own is not a mere supplier
             yield from (problem for problem in _problems_of(tree, applier) if problem.level is Level.ERROR)
 
 
@@ -183,7 +188,7 @@ def _problems_of(tree: Tree, applier: Applier) -> Iterator[Finding]:
             yield from tree.sources.problems.get(path, ())
 
 
-def _of_changed_files(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[Finding]:
+def _relevant_parse_problems(after: Tree, before: Tree, changed: Collection[str]) -> Iterator[Finding]:
     for path, problems in after.sources.problems.items():
         if path not in changed:
             continue

@@ -20,7 +20,10 @@ OFFLINE = ("the cluster's health", "its hosts", "whether images exist")
 
 
 def screen(document: Plan | Commits, width: int, *, files: bool = False) -> Iterator[Styled]:
-    """Yield the plan's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
+    """Yield the plan's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied.
+
+    With `files`, the output ends with the status of each changed file.
+    """
     blocks = list(_blocks(document, width))
     if files:
         blocks.append(_files(document, width))

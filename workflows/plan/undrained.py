@@ -29,7 +29,7 @@ CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 DRAIN_HOOK = "docs/hooks.md#drain-a-talos-control-plane-node"
 NO_DRAIN = "Talos control-plane Nodes are usually not drained"
 _IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
-"""A drain would not move the pods of the first two, and would interrupt those of the others too."""
+"""Owners whose pods gain nothing from a drain: it skips DaemonSet and static pods, and interrupts jobs anyway."""
 
 
 @dataclass(frozen=True, slots=True)

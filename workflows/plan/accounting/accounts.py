@@ -1,4 +1,9 @@
-"""Follow each changed file to the objects that it changes, collect the doubts, and give each file its status."""
+"""Follow each changed file to the objects that it changes, collect the doubts, and give each file its status.
+
+A difference is an object that the range changes, and a doubt is a change whose effect on machines is unknown (see
+`model`). One difference can lead to more: an edited ConfigMap may supply a variable to a MachineDeployment, which may
+then differ too. A file is reported as unread if such a chain ends in a doubt.
+"""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -33,13 +38,13 @@ class Accounting:
         self.differences: list[Difference] = []
         self.doubts: list[Doubt] = []
         self.findings: list[Finding] = []
-        """The warnings that are no doubts."""
+        """Warnings that do not make a file unread."""
         self.touched: set[str] = set()
         """The labels of the appliers whose files or manifests have changed."""
         self.assumed: dict[str, set[str]] = {}
         """The unrendered charts that are assumed to be applications, each with the changed files that reach it."""
         self._silenced: list[Doubt] = []
-        self._read: dict[str, Account] = {}
+        self._default_accounts: dict[str, Account] = {}
         """The account of each file that has been followed, unless a difference or a doubt says more."""
         self._seen: set[tuple[int, int, Blind | None]] = set()
         self._consumers = [Consumers(tree) for tree in commits.trees]
@@ -53,7 +58,7 @@ class Accounting:
 
     def follow(self) -> None:
         """Follow every changed file."""
-        self._take(self._entries())
+        self._record_entries(self._entries())
         trees = self.machines.after, self.machines.before
         for doubt, about in (*of_controllers(*trees), *topology.of_classes(*trees)):
             self.add(doubt, about)
@@ -65,10 +70,13 @@ class Accounting:
         for difference in self.differences:
             if any(id(version) in identities for version in difference.versions):
                 files |= difference.files
-        self._weigh(replace(doubt, files=files))
+        self._record_doubt(replace(doubt, files=files))
 
     def _entries(self) -> Iterator[Entry]:
-        """Each entry is taken before the next is made, so that the last step knows which files are left."""
+        """Yield what the changed files lead to: first through appliers, then as config files, then on their own.
+
+        This must stay lazy, because `_remaining_files` skips the files that the caller has recorded by then.
+        """
         all_readers = readers(self.commits)
         blind_readers: dict[Reader, Blind] = {}
         for reader in all_readers:
@@ -91,29 +99,30 @@ class Accounting:
         programs = cache(partial(deploying, commits))  # it reads every script, and most ranges change none
         for path in commits.changed:
             problems = commits.after.sources.problems.get(path) or commits.before.sources.problems.get(path)
-            if path not in self._read:
+            if path not in self._default_accounts:
                 yield from loose(commits, path, programs)
             elif problems:
                 yield Doubt(path, problems[0].place, "cannot be parsed", frozenset([path]))
 
-    def _take(self, entries: Iterable[Entry]) -> None:
+    def _record_entries(self, entries: Iterable[Entry]) -> None:
         for first in entries:
             queue = [first]
             for entry in queue:  # grows by what follows from a difference
                 if isinstance(entry, Account):
-                    self._read.setdefault(entry.path, entry)
+                    self._default_accounts.setdefault(entry.path, entry)
                 elif isinstance(entry, Finding):
                     self.findings.append(entry)
                 elif isinstance(entry, Doubt):
-                    self._weigh(entry)
+                    self._record_doubt(entry)
                 else:
                     key = id(entry.applier), id(entry.item), entry.blind
                     if key not in self._seen:  # objects can depend on each other in a cycle
                         self._seen.add(key)
                         self.differences.append(entry)
-                        queue += self._followed(entry)
+                        queue += self._consequences(entry)
 
-    def _followed(self, difference: Difference) -> Iterator[Doubt | Difference]:
+    def _consequences(self, difference: Difference) -> Iterator[Doubt | Difference]:
+        """Yield the doubts and the further differences that follow from one changed object."""
         role = role_of(difference.item)
         charts = self._charts[id(self.commits.after)]
         if all(map(charts.is_harmless_add_on, difference.versions)):
@@ -144,7 +153,7 @@ class Accounting:
             for consumers, applied in ends:
                 yield from consumers.of(difference, applied)
 
-    def _weigh(self, doubt: Doubt) -> None:
+    def _record_doubt(self, doubt: Doubt) -> None:
         """Keep the doubt, unless all that may differ is listed as unrelated or is the chart of an application."""
         are_applications = (
             self._charts[id(tree)].is_application(applier, doubt.files) for tree, applier in doubt.sides
@@ -175,12 +184,16 @@ class Accounting:
 
     def accounts(self) -> list[Account]:
         """Return the status of each changed file. The worst entry decides."""
-        by_path = dict(self._read)
-        for account in (*self._of_differences(), *self._of_dismissed_doubts(), *self._of_doubts()):
+        by_path = dict(self._default_accounts)
+        for account in (
+            *self._accounts_from_differences(),
+            *self._accounts_from_dismissed_doubts(),
+            *self._accounts_from_doubts(),
+        ):
             by_path[account.path] = account
         return [by_path[path]._replace(path=name) for path, name in sorted(self.commits.changed.items())]
 
-    def _of_differences(self) -> Iterator[Account]:
+    def _accounts_from_differences(self) -> Iterator[Account]:
         changed_objects: dict[str, list[Object]] = {}
         for difference in self.differences:
             for path in difference.files:
@@ -190,21 +203,21 @@ class Accounting:
             kinds = few(sorted({item.kind for item in items}))
             yield Account(path, Status.UNRELATED if is_harmless else Status.UNDERSTOOD, f"changes {kinds}")
 
-    def _of_dismissed_doubts(self) -> Iterator[Account]:
+    def _accounts_from_dismissed_doubts(self) -> Iterator[Account]:
         # A file that also changes an applied Cluster API object is not unrelated.
-        of_machines: set[str] = set()
+        machine_files: set[str] = set()
         for difference in self.differences:
             is_machine = role_of(difference.item) is Role.MACHINE and str(difference.item) not in self.assumed
             if is_machine and difference.applier.reached:
-                of_machines |= difference.files
+                machine_files |= difference.files
         for doubt in self._silenced:
-            for path in doubt.files - of_machines:
+            for path in doubt.files - machine_files:
                 yield Account(path, Status.UNRELATED, "all that it may change is listed as unrelated")
         for chart, paths in self.assumed.items():
-            for path in paths - of_machines:
+            for path in paths - machine_files:
                 yield Account(path, Status.UNRELATED, f"{chart} is not rendered, and is assumed to be an application")
 
-    def _of_doubts(self) -> Iterator[Account]:
+    def _accounts_from_doubts(self) -> Iterator[Account]:
         for doubt in reversed(self.doubts):  # so that a file keeps its first doubt
             is_named = doubt.files == {doubt.name} or doubt.text.startswith(doubt.name)
             why = doubt.text if is_named else f"{doubt.name}: {doubt.text}"

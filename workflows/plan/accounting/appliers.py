@@ -1,4 +1,11 @@
-"""Decide what a change of an applier, or of its files, can do beyond the objects that were rendered."""
+"""Decide what a change of an applier, or of its files, can do beyond the objects that were rendered.
+
+An applier is an Argo CD Application, a Flux object or a folder that applies manifests. Comparing its rendered objects
+at both commits can miss a change in two ways:
+
+- It may apply objects that `plan` has never seen, as after a version bump of a remote chart. The result is a `Doubt`.
+- Its objects are known, but a field that `plan` does not evaluate may alter them. The result is a `Blind`.
+"""
 
 import os
 from collections.abc import Iterator
@@ -15,11 +22,11 @@ from workflows.verify.rules.pruned import has_machines
 from workflows.verify.tree import Tree
 
 
-def _of_spec(names: str) -> tuple[str, ...]:
+def _spec_fields(names: str) -> tuple[str, ...]:
     return tuple(f"spec.{name}" for name in names.split())
 
 
-def _of_sources(names: str) -> list[str]:
+def _source_fields(names: str) -> list[str]:
     fields = []
     for name in names.split():
         fields += [f"spec.source.{name}", f"spec.sources.*.{name}"]
@@ -27,23 +34,28 @@ def _of_sources(names: str) -> list[str]:
 
 
 TIMING = (
-    *_of_spec("interval retryInterval timeout dependsOn wait healthChecks healthCheckExprs maxHistory test info"),
-    *_of_spec("chart.spec.interval revisionHistoryLimit syncPolicy.retry install.remediation upgrade.remediation"),
+    *_spec_fields("interval retryInterval timeout dependsOn wait healthChecks healthCheckExprs maxHistory test info"),
+    *_spec_fields("chart.spec.interval revisionHistoryLimit syncPolicy.retry install.remediation upgrade.remediation"),
     "metadata.finalizers",
 )
 """The fields of an applier or a Flux source that decide when something is applied, but not what."""
 _FOLLOWED = (
     "apiVersion",
-    *_of_spec("path targetNamespace namePrefix nameSuffix patches patchesJson6902 patchesStrategicMerge components"),
-    *_of_spec("commonMetadata postBuild values valuesFrom releaseName chart.spec.valuesFiles chart.spec.chart"),
-    *_of_spec("prune deletionPolicy"),
-    *_of_sources("path directory.recurse directory.include directory.exclude"),
-    *_of_sources("helm.valueFiles helm.values helm.valuesObject helm.parameters helm.releaseName"),
-    *_of_sources("kustomize.patches kustomize.components kustomize.namespace kustomize.namePrefix"),
-    *_of_sources("kustomize.nameSuffix kustomize.commonLabels kustomize.commonAnnotations kustomize.replicas"),
+    *_spec_fields(
+        "path targetNamespace namePrefix nameSuffix patches patchesJson6902 patchesStrategicMerge components"
+    ),
+    *_spec_fields("commonMetadata postBuild values valuesFrom releaseName chart.spec.valuesFiles chart.spec.chart"),
+    *_spec_fields("prune deletionPolicy"),
+    *_source_fields("path directory.recurse directory.include directory.exclude"),
+    *_source_fields("helm.valueFiles helm.values helm.valuesObject helm.parameters helm.releaseName"),
+    *_source_fields("kustomize.patches kustomize.components kustomize.namespace kustomize.namePrefix"),
+    *_source_fields("kustomize.nameSuffix kustomize.commonLabels kustomize.commonAnnotations kustomize.replicas"),
 )
 """The fields whose effect shows in the rendered objects."""
-_OF_THE_CONTENT = (*_of_spec("sourceRef chartRef chart sourceHydrator"), *_of_sources("repoURL targetRevision ref"))
+_SELECTS_CONTENT = (
+    *_spec_fields("sourceRef chartRef chart sourceHydrator"),
+    *_source_fields("repoURL targetRevision ref"),
+)
 """The fields that select other files than those of the range."""
 _DEPENDENCIES = ("Chart.yaml", "Chart.lock", "requirements.yaml", "requirements.lock")
 
@@ -53,7 +65,7 @@ def unrendered(tree: Tree, applier: Applier) -> str:
     for build in applier.builds:
         if build.by_plugin:
             return "a plugin makes its objects"
-        if build.is_chart and (why := _of_chart(tree, applier, build)):
+        if build.is_chart and (why := _why_chart_is_unrendered(tree, applier, build)):
             return why
         if build.partial or any(generator.root.at("secretFrom") for generator in build.generators):
             return "its build has a chart, a generator or a remote part that is not rendered"
@@ -74,7 +86,7 @@ def unrendered_paths(tree: Tree, applier: Applier, changed: Paths) -> Iterator[s
             yield from (problem.place.path for problem in build.problems if problem.rule == "unread")
 
 
-def _of_chart(tree: Tree, applier: Applier, build: Build) -> str:
+def _why_chart_is_unrendered(tree: Tree, applier: Applier, build: Build) -> str:
     if not tree.charts.renders:
         return "the chart is rendered only with --helm"
     if build.partial:
@@ -108,7 +120,7 @@ def of_applier(commits: Range, reader: Reader) -> Doubt | Blind | None:
         if is_under(path, _FOLLOWED):
             continue
         text = f"{dotted(path[:4])} has changed, and plan does not evaluate that"
-        if is_under(path, _OF_THE_CONTENT) or has_chart(reader.applier):  # either can bring other objects
+        if is_under(path, _SELECTS_CONTENT) or has_chart(reader.applier):  # either can bring other objects
             return Doubt(label, reader.at, text, reader.upstream, is_firm=is_firm, sides=reader.sides)
         return Blind(label, reader.at, text, reader.upstream)
     return None
@@ -118,7 +130,7 @@ def _why_unrendered(commits: Range, reader: Reader) -> str:
     for tree, applier in reader.sides:
         if why := unrendered(tree, applier):
             return why
-    return _stale_chart(commits, reader)
+    return _why_chart_is_stale(commits, reader)
 
 
 def _is_removed_application(reader: Reader) -> bool:
@@ -131,7 +143,10 @@ def applies_machines(applier: Applier) -> bool:
 
 
 def _reaches_unrendered_objects(reader: Reader) -> bool:
-    """A manifest beside unrendered ones changes only itself, unless kustomize copies its values."""
+    """Return whether the changed files can affect the part of the applier that was not rendered.
+
+    A patch or a values file can. A plain manifest changes only its own objects, unless kustomize copies its values.
+    """
     for tree, applier in reader.sides:
         if any(copies_values(tree, build) for build in applier.builds):
             return True
@@ -154,7 +169,7 @@ def _describe_change(reader: Reader, fields: list[Path]) -> str:
     return f"{min(reader.files - reader.resources or reader.files)} has changed"
 
 
-def _stale_chart(commits: Range, reader: Reader) -> str:
+def _why_chart_is_stale(commits: Range, reader: Reader) -> str:
     """Return why the two renderings of a chart may not be what the applier has and gets."""
     folders = set()
     for _, applier in reader.sides:
@@ -176,6 +191,7 @@ def _stale_chart(commits: Range, reader: Reader) -> str:
 
 
 def _waits_for_a_version(applier: Applier) -> bool:
+    """Return whether this is a HelmRelease that ignores edits of its chart until the chart's version changes."""
     if applier.by is None or applier.by.kind != "HelmRelease":
         return False
     return applier.by.root.text("spec", "chart", "spec", "reconcileStrategy") != "Revision"
@@ -200,7 +216,8 @@ def of_manifest(commits: Range, difference: Difference, rendered: list[Side]) ->
     else:
         return
     is_firm = any(applies_machines(applier) for _, applier in rendered)
-    yield replace(doubt_about(difference, text), is_firm=is_firm, sides=rendered or _unapplied(commits, difference))
+    sides = rendered or _hypothetical_appliers(commits, difference)
+    yield replace(doubt_about(difference, text), is_firm=is_firm, sides=sides)
 
 
 def _is_set_rendered(difference: Difference, rendered: list[Side]) -> bool:
@@ -211,10 +228,10 @@ def _is_set_rendered(difference: Difference, rendered: list[Side]) -> bool:
     if not difference.is_edit:
         return True
     # Only these two fields show in the generated Applications.
-    return all(is_under(path, _of_spec("generators template")) for path in meaningful(*difference.versions))
+    return all(is_under(path, _spec_fields("generators template")) for path in meaningful(*difference.versions))
 
 
-def _unapplied(commits: Range, difference: Difference) -> list[Side]:
+def _hypothetical_appliers(commits: Range, difference: Difference) -> list[Side]:
     """Return the appliers that a manifest would be if somebody applied it by hand."""
     sides = []
     for item in difference.versions:

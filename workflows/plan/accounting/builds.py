@@ -1,4 +1,10 @@
-"""Find the objects of a changed build that may differ in more than the built-in build shows."""
+"""Find the objects of a changed build that may differ in more than the built-in build shows.
+
+`plan` builds kustomizations with its own implementation of kustomize, which lacks some features and reads no Secret's
+files. An object can therefore look the same at both commits and still change in the cluster. Each such object is paired
+with a `Blind`, which gives the reason: a failed build, an unsupported feature, an unread input of a generator,
+ambiguous YAML, or a Flux variable of unknown value.
+"""
 
 import os
 from collections.abc import Iterator
@@ -36,7 +42,7 @@ def blind_spots(commits: Range, reader: Reader) -> Iterator[tuple[Applied, Blind
         for only_file, blind in _failures(commits, reader, tree, applier):
             for _, owner in reader.sides:  # a failure in one commit hides the difference from the other too
                 yield from (((owner, item), blind) for item in owner.objects if only_file in ("", item.path))
-        for find in (_rewritten, _generated, _ambiguous):
+        for find in (_rewritten_objects, _generated_objects, _ambiguous_objects):
             for item, blind in find(commits, reader, tree, applier):
                 yield (applier, item), blind
     yield from _with_unknown_variables(reader)
@@ -69,7 +75,8 @@ def _failures(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> I
         yield "", Blind(applier.label, errors[0].place, text, files)
 
 
-def _rewritten(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+def _rewritten_objects(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+    """Yield the objects that kustomize may rewrite with a feature that the built-in build lacks."""
     for build in applier.builds:
         if build.by_kustomize:  # the real one follows every feature
             continue
@@ -112,7 +119,8 @@ def _has_containers(item: Object) -> bool:
     return any("containers" in path or "initContainers" in path for path, _ in leaves(item.root))
 
 
-def _generated(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+def _generated_objects(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+    """Yield the generated ConfigMaps and Secrets that have a changed input which the build did not read."""
     if reader.files == reader.resources:  # only manifests have changed
         return
     for build in applier.builds:
@@ -137,7 +145,10 @@ def _generator_entries(tree: Tree, build: Build) -> Iterator[tuple[str, str, Nod
 
 
 def _unread_inputs(commits: Range, tree: Tree, folder: str, kind: str, entry: Node) -> Paths:
-    """The built-in build reads no file of a Secret, and none that is not text."""
+    """Return the changed files of a generator entry that the build did not read.
+
+    The built-in build reads no file of a Secret, and none that is not text.
+    """
     paths = [os.path.normpath(f"{folder}/{file}") for _, _, file in generators.sources(entry)]
     if kind != "Secret":
         return commits.among(path for path in paths if not tree.sources.text(path))
@@ -154,7 +165,8 @@ def _names_other_files(commits: Range, folder: str, entry: Node) -> bool:
     return False
 
 
-def _ambiguous(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+def _ambiguous_objects(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> Iterator[tuple[Object, Blind]]:
+    """Yield the objects that depend on changed YAML which parsers read in different ways."""
     for path in sorted(reader.files):
         ambiguity = ambiguous_change(commits.after.sources.text(path) or "", commits.before.sources.text(path) or "")
         if not ambiguity:
@@ -167,7 +179,11 @@ def _ambiguous(commits: Range, reader: Reader, tree: Tree, applier: Applier) -> 
 
 
 def _with_unknown_variables(reader: Reader) -> Iterator[tuple[Applied, Blind]]:
-    """A source that is not read may set any variable. Its values are constant, but which of them are used is not."""
+    """Yield the objects in which Flux's variable substitution may now give another result.
+
+    A source of variables that is not read, such as a Secret, may set any variable. Even if the Secret stays the same,
+    an object changes when it starts to use another of those variables.
+    """
     after, before = reader.after, reader.before
     if not (after and after.by and before and before.by):
         return

@@ -1,4 +1,9 @@
-"""Tell the chart of an application from one that may make or steer machines, without rendering either."""
+"""Tell the chart of an application from one that may make or steer machines, without rendering either.
+
+Most chart updates in a GitOps repository concern applications such as Grafana. If `plan` answered "cannot tell" to all
+of them, nobody would heed that answer. So an unrendered chart is assumed to be an application if the repository shows
+its pools elsewhere, and nothing in the chart's name, namespace, values or neighbouring files suggests Cluster API.
+"""
 
 import os
 import re
@@ -60,6 +65,7 @@ class ChartJudge:
         return not any(_points_to_machines(item.root.text("spec", key)) for key in keys)
 
     def _lacks_only_charts(self, applier: Applier) -> bool:
+        """Return whether the applier has a chart, and everything but its charts and their values was rendered."""
         if applier.by and not applier.reached and not applier.builds:  # nothing applies it, so it was not read
             return applier.by.root.text("spec", "chart", "spec", "sourceRef", "kind") == "HelmRepository"
         unread = [part for part in self._tree.elsewhere if applier.by and part.by.root.place == applier.by.root.place]
@@ -86,6 +92,7 @@ class ChartJudge:
                 yield from content.items(key)
 
     def _is_near_machines(self, applier: Applier) -> bool:
+        """Return whether the applier shares a namespace, a folder or its name with a cluster or a provider."""
         namespaces = {
             node.text("namespace") for node in (*self._kustomizations(applier), *self._inflated_charts(applier))
         }
@@ -163,7 +170,7 @@ class ChartJudge:
 
     @cached_property
     def _shows_a_pool(self) -> bool:
-        """If it shows none, the pools come from something unrendered, and that may be any chart."""
+        """Whether the tree applies a pool. If it applies none, any unrendered chart may be the source of the pools."""
         applied = [item for applier, item in self._machine_objects if applier.reached]
         return any(item.is_pool or item.root.at(*TOPOLOGY) for item in applied)
 

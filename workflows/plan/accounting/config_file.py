@@ -1,6 +1,9 @@
 """Account for a change of `rollout.yaml` and of the files that it names, which counts only once it is exported.
 
 The config file is read as plain YAML, because the loader cannot read from a commit.
+
+Somebody may raise a version in the config file and forget to run `export`. That commit replaces no machine, but the
+next export does, perhaps in an unrelated pull request. So each changed setting is compared with its exported manifest.
 """
 
 import os
@@ -23,13 +26,13 @@ Values = dict[tuple[str, str, str], Any]
 def config_files(commits: Range) -> Iterator[Account | Doubt | Finding]:
     documents = *commits.after.documents, *commits.before.documents
     for path in sorted({document.place.path for document in documents if _is_config(document)}):
-        yield from _of_config(commits, path)
+        yield from _account_for_config(commits, path)
 
 
-def _of_config(commits: Range, path: str) -> Iterator[Account | Doubt | Finding]:
+def _account_for_config(commits: Range, path: str) -> Iterator[Account | Doubt | Finding]:
     config = _config_in(commits.after, path)
     old_config = _config_in(commits.before, path)
-    files = commits.among([path, *_named(config), *_named(old_config)])
+    files = commits.among([path, *_referenced_files(config), *_referenced_files(old_config)])
     if not files:
         return
     if any(path in tree.sources.problems for tree in commits.trees):  # without an account, it stays unread
@@ -54,10 +57,10 @@ def _config_in(tree: Tree, path: str) -> Node:
 
 def _unexported_setting(commits: Range, config: Node, old_config: Node) -> str:
     """Name the first setting of machines that has changed while its manifest has not. Empty if there is none."""
-    wanted = _wanted(commits.after, config)
-    wanted_before = _wanted(commits.before, old_config)
-    exported = _exported(commits.after)
-    exported_before = _exported(commits.before)
+    wanted = _configured_values(commits.after, config)
+    wanted_before = _configured_values(commits.before, old_config)
+    exported = _exported_values(commits.after)
+    exported_before = _exported_values(commits.before)
     for key in wanted | wanted_before:
         if wanted.get(key) != wanted_before.get(key) and exported.get(key) == exported_before.get(key):
             _, pool, part = key
@@ -66,40 +69,44 @@ def _unexported_setting(commits: Range, config: Node, old_config: Node) -> str:
 
 
 def _is_config(document: Node) -> bool:
-    """Under another name than the default, the values of a chart could look like one, so more must fit."""
+    """Return whether a YAML document is a config file of this tool.
+
+    A chart's values can have a `clusters` list too. So a file that is not named `rollout.yaml` counts only if one of
+    its clusters has `infrastructure.machines`.
+    """
     is_named = os.path.basename(document.place.path) == CONFIG_FILE
     clusters = [entry for entry in document.items("clusters") if is_named or entry.at("infrastructure", "machines")]
     return bool(clusters and not document.at("kind"))
 
 
-def _named(config: Node) -> Iterator[str]:
+def _referenced_files(config: Node) -> Iterator[str]:
     """Yield the files of its patches and of its Python hooks."""
     for path, value in leaves(config):
         if isinstance(value, str) and (path[-1] == "file" or value.partition(":")[0].endswith(".py")):
-            yield _beside(config, value if path[-1] == "file" else value.partition(":")[0])
+            yield _resolve_path(config, value if path[-1] == "file" else value.partition(":")[0])
 
 
-def _beside(config: Node, name: str) -> str:
+def _resolve_path(config: Node, name: str) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
 
 
-def _wanted(tree: Tree, config: Node) -> Values:
+def _configured_values(tree: Tree, config: Node) -> Values:
     values: Values = {}
     for cluster in config.items("clusters"):
         if not cluster.at("overlay"):  # its pools are not exported
             continue
         namespace = cluster.text("namespace") or "default"
         for pool in filter(None, (cluster.at("controlPlane"), *cluster.items("workers"))):
-            for part, value in _wanted_parts(tree, config, cluster, pool).items():
+            for part, value in _configured_parts(tree, config, cluster, pool).items():
                 values[namespace, pool.text("name"), part] = value
     return values
 
 
-def _wanted_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[str, Any]:
+def _configured_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[str, Any]:
     settings = {key: node.plain() for key, node in (config.entries("defaults") | pool.entries()).items()}
     patches = []
     for entry in (*config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")):
-        text = tree.sources.text(_beside(config, entry.text("file"))) if entry.at("file") else None
+        text = tree.sources.text(_resolve_path(config, entry.text("file"))) if entry.at("file") else None
         patches.append(repr(entry.plain()) if text is None else (text, entry.text("keepBom")))
     return {
         "cluster": cluster.text("name"),
@@ -110,7 +117,7 @@ def _wanted_parts(tree: Tree, config: Node, cluster: Node, pool: Node) -> dict[s
     }
 
 
-def _exported(tree: Tree) -> Values:
+def _exported_values(tree: Tree) -> Values:
     values: Values = {}
     for item in tree.written:
         if item.is_pool and is_generated(tree.sources, item.path):

@@ -1,4 +1,12 @@
-"""Follow a changed ConfigMap, Secret, Flux source or Namespace to what depends on it."""
+"""Follow a changed ConfigMap, Secret, Flux source or Namespace to what depends on it.
+
+Such an object defines no machine, but its consumers may: a ConfigMap can hold the Kubernetes version that Flux
+substitutes into a control plane. Unknown kinds can have references in any field, so an object counts as a possible
+consumer if one of its strings equals the changed object's name.
+
+A consumer that `plan` has rendered becomes a new `Difference`, which the caller follows in turn. An Application or Flux
+object whose output is unknown becomes a `Doubt`.
+"""
 
 import re
 from collections.abc import Callable, Iterable, Iterator
@@ -22,7 +30,7 @@ from workflows.verify.tree import Applied, Tree, brings_appliers, name_of
 from workflows.yamls.located import Node
 
 _DATA = ("data", "stringData", "binaryData")
-_OF_ARGO_CD = "argocd.argoproj.io/secret-type"
+_ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 """The label of the Secrets that define Argo CD's clusters and repositories, and that an ApplicationSet reads."""
 _NAMING_OTHERS = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
 """The fields of machine objects that name no ConfigMap or Secret."""
@@ -44,13 +52,15 @@ class Consumers:
         """
         item = applied[1]
         if item.kind == "Namespace":
-            yield from self._of_namespace(difference)
+            yield from self._follow_namespace(difference)
         elif item.group == steering.IMAGE_AUTOMATION:
-            yield from (_unseen(difference, target) for target in steering.by_image_automation(self._tree, item))
+            yield from (
+                _possible_difference(difference, target) for target in steering.by_image_automation(self._tree, item)
+            )
         elif role_of(item) is Role.SOURCE:
-            yield from self._of_source(difference, item)
+            yield from self._follow_source(difference, item)
         else:
-            yield from self._of_data(difference, applied)
+            yield from self._follow_data(difference, applied)
 
     def of_workloads(self, difference: Difference, applied: Applied) -> Effects:
         """Follow an object that is, or configures, a workload: to what that steers, and to its other parts.
@@ -60,12 +70,12 @@ class Consumers:
         item = applied[1]
         workloads = []
         if role_of(item) is Role.DATA:
-            workloads = _neighbours(applied, _looked_up(self._workloads, _names(item)))
+            workloads = _neighbours(applied, _look_up(self._workloads, _names(item)))
         elif _is_workload(item):
             workloads = [applied]
         for workload in workloads:
             for target in steering.by_workload(self._tree, workload):
-                yield _unseen(difference, target)
+                yield _possible_difference(difference, target)
             if workload is applied and names_machines(item):  # that is a doubt already
                 continue
             part = self._part_that_names_machines(workload)
@@ -74,15 +84,18 @@ class Consumers:
                 yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=workload[1])
 
     def _part_that_names_machines(self, workload: Applied) -> Object | None:
-        data = _neighbours(workload, _looked_up(self._data, _strings(workload[1])))
+        data = _neighbours(workload, _look_up(self._data, _strings(workload[1])))
         for _, part in (workload, *data):
             # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
             if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
                 return part
         return None
 
-    def _of_namespace(self, difference: Difference) -> Effects:
-        """The rule `teardown` judges the Clusters and pools of a Namespace that is removed."""
+    def _follow_namespace(self, difference: Difference) -> Effects:
+        """Yield doubts about the hosts, unknown objects and appliers that a removed Namespace may delete.
+
+        The rule `teardown` judges the Clusters and pools of a Namespace that is removed.
+        """
         name = difference.item.name
         doubt = doubt_about(difference, "is removed, and may take its objects along")
         for applier, item in self._tree.applied:
@@ -97,7 +110,7 @@ class Consumers:
             if loses_machines or (is_inside and unrendered(self._tree, applier)):
                 yield replace(doubt, affects=applier.by, is_firm=loses_machines, sides=[(self._tree, applier)])
 
-    def _of_source(self, difference: Difference, source: Object) -> Effects:
+    def _follow_source(self, difference: Difference, source: Object) -> Effects:
         is_seen_edit = difference.is_edit and not difference.blind
         if is_seen_edit and all(is_under(path, (*TIMING, "apiVersion")) for path in meaningful(*difference.versions)):
             return
@@ -111,37 +124,37 @@ class Consumers:
             if role_of(item) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
                 is_used = True
                 if item.key != source.key:
-                    yield _unseen(difference, (owner, item))
+                    yield _possible_difference(difference, (owner, item))
         if is_seen_edit and not is_used:
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
-    def _of_data(self, difference: Difference, applied: Applied) -> Effects:
+    def _follow_data(self, difference: Difference, applied: Applied) -> Effects:
         item = applied[1]
         keys = _changed_keys(difference)
-        if item.label(_OF_ARGO_CD) or (item.name == SETTINGS and not _are_health_checks(keys)):
+        if item.label(_ARGO_CD_LABEL) or (item.name == SETTINGS and not _are_health_checks(keys)):
             doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
             sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
             yield replace(doubt, sides=sides)
         if keys == set():  # no value differs, whereas None means that any may
             return
         names = _names(item)
-        for applier in dict.fromkeys(_looked_up(self._appliers, names)):
-            yield from self._for_applier(difference, applied, applier, keys)
-        for consumer in _looked_up(self._mentions, names):
+        for applier in dict.fromkeys(_look_up(self._appliers, names)):
+            yield from self._follow_into_applier(difference, applied, applier, keys)
+        for consumer in _look_up(self._mentions, names):
             if consumer[1] is not item and _depends(difference, applied, consumer):
-                yield _unseen(difference, consumer)
+                yield _possible_difference(difference, consumer)
         if keys:  # Flux may substitute them through a Kustomization that is not in this tree
             for consumer, text in self._unfilled:
-                if _uses(text, keys):
-                    yield _unseen(difference, consumer)
+                if _uses_variables(text, keys):
+                    yield _possible_difference(difference, consumer)
         if self._has_foreign_manifests and names.isdisjoint(self._mentioned_at_all):
             yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
 
-    def _for_applier(
+    def _follow_into_applier(
         self, difference: Difference, applied: Applied, applier: Applier, keys: set[str] | None
     ) -> Effects:
         owner, item = applied
-        if self._has_its_own(applier, applied):
+        if self._has_local_namesake(applier, applied):
             return
         if why := unrendered(self._tree, applier):
             yield self._doubt(difference, applier, f"and {why}")
@@ -155,7 +168,7 @@ class Consumers:
             is_rendered = not difference.blind and _is_rendered_with(source, item)
             if not has_chart(applier):
                 for user in _users_of_variables(applier, keys, is_substituted=is_rendered):
-                    yield _unseen(difference, (applier, user))
+                    yield _possible_difference(difference, (applier, user))
             elif not is_rendered:
                 yield self._doubt(difference, applier, "and the chart was not rendered with it")
 
@@ -164,8 +177,11 @@ class Consumers:
         text = f"its {_cause(difference)}, {why}"
         return Doubt(applier.label, applier.by.place(), text, difference.files, sides=[(self._tree, applier)])
 
-    def _has_its_own(self, applier: Applier, applied: Applied) -> bool:
-        """Return whether the applier's namespace has a namesake of an object of another. Else it may get a copy."""
+    def _has_local_namesake(self, applier: Applier, applied: Applied) -> bool:
+        """Return whether the changed object is in another namespace, and the applier's has one of the same name.
+
+        If the applier's namespace has none, a controller may copy the changed object there.
+        """
         assert applier.by
         item = applied[1]
         if same_namespace(namespace_of(applied), applier.by.namespace):
@@ -227,7 +243,10 @@ class Consumers:
 
     @cached_property
     def _has_foreign_manifests(self) -> bool:
-        """A chart takes its input from its values. Manifests from elsewhere may name any object."""
+        """Whether the tree applies manifests that were not read, and that may therefore refer to any object.
+
+        A remote chart does not count as such, because it takes its input from its values.
+        """
         for applier in self._tree.appliers:
             if any(build.remote for build in applier.builds):
                 return True
@@ -245,7 +264,7 @@ def _passes_changes_on(item: Object) -> bool:
     return role_of(item) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN) or item.kind == "ApplicationSet"
 
 
-def _looked_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
+def _look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
     for name in sorted(names):
         yield from index.get(name, ())
 
@@ -257,9 +276,9 @@ def _neighbours(applied: Applied, candidates: Iterable[Applied]) -> list[Applied
 def _users_of_variables(applier: Applier, keys: set[str] | None, *, is_substituted: bool) -> list[Object]:
     """Return the objects in which the variables may change something that the build does not show."""
     if not is_substituted:
-        return [item for item, fields in variable_uses(applier) if _uses(str(fields), keys)]
+        return [item for item, fields in variable_uses(applier) if _uses_variables(str(fields), keys)]
     # Only what the substitution has left is unseen, such as a variable in a key.
-    return [item for item in applier.objects if keys and _uses(repr(item.root.plain()), keys)]
+    return [item for item in applier.objects if keys and _uses_variables(repr(item.root.plain()), keys)]
 
 
 def _strings(item: Object) -> set[str]:
@@ -295,7 +314,7 @@ def _are_health_checks(keys: set[str] | None) -> bool:
     return keys is not None and all(key.startswith("resource.customizations.health.") for key in keys)
 
 
-def _uses(text: str, keys: set[str] | None) -> bool:
+def _uses_variables(text: str, keys: set[str] | None) -> bool:
     return any(keys is None or name in keys for name in re.findall(r"\$\{#?(\w+)", text))
 
 
@@ -316,6 +335,7 @@ def _is_rendered_with(source: Object | None, item: Object) -> bool:
 
 
 def _depends(difference: Difference, applied: Applied, consumer: Applied) -> bool:
+    """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
     item, user = applied[1], consumer[1]
     role = role_of(user)
     if role is Role.DATA:  # an ExternalSecret depends on its store
@@ -328,10 +348,10 @@ def _depends(difference: Difference, applied: Applied, consumer: Applied) -> boo
         return False
     if difference.after and item.name in secrets_of(user):  # only new machines get the content of a bootstrap Secret
         return False
-    return item.name not in _of_other_kinds(user)
+    return item.name not in _names_of_other_kinds(user)
 
 
-def _of_other_kinds(item: Object) -> set[str]:
+def _names_of_other_kinds(item: Object) -> set[str]:
     """Return the strings that an object has only as a label, or as the name of its cluster or of another kind."""
     other_names = set()
     possible_references = set()
@@ -350,7 +370,8 @@ def _cause(difference: Difference) -> str:
     return f"{difference.item} {'may have changed' if difference.blind else difference.verb}".replace(HASHED, "")
 
 
-def _unseen(difference: Difference, consumer: Applied) -> Difference:
+def _possible_difference(difference: Difference, consumer: Applied) -> Difference:
+    """Return a difference that says that `consumer` may change although its manifest does not."""
     name = str(difference.item).replace(HASHED, "")
     text = f"{difference.verb}, and plan does not evaluate what that does to its users"
     blind = difference.blind or Blind(name, difference.item.place(), text, difference.files)

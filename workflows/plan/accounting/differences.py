@@ -1,4 +1,9 @@
-"""Find the objects that differ between the two commits, or that may."""
+"""Find the objects that differ between the two commits, or that may.
+
+Objects are paired across the commits, and an object without a partner is added or removed. A pair with equal manifests
+still counts if its build was incomplete, or if it moves to another Application or Kustomization, because the former
+owner may prune it. Such a difference carries a `Blind` with the reason.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -45,13 +50,16 @@ class _Causes:
 
 
 def differences(commits: Range, readers: list[Reader], blind_readers: dict[Reader, Blind]) -> Iterator[Difference]:
-    """Every object of the `blind_readers` may differ unseen."""
+    """Yield each object that is added, removed or edited, or that may be.
+
+    `blind_readers` are the appliers with an edit that `plan` does not evaluate. All their objects may differ.
+    """
     causes = _Causes(commits, readers, blind_readers)
     heirs = {owner_of(applier): applier for applier in commits.after.appliers}
     paired = set[Ids]()
     for pair in both(commits.after, commits.before):
         paired.update(map(_ids, pair))
-        yield from _of_pair(pair, causes, heirs)
+        yield from _compare_pair(pair, causes, heirs)
     for applied in commits.after.applied:
         if _ids(applied) not in paired:
             yield Difference(applied, None, causes.files(applied), causes.blind(applied))
@@ -60,14 +68,14 @@ def differences(commits: Range, readers: list[Reader], blind_readers: dict[Reade
             yield Difference(None, applied, causes.files(applied), causes.blind(applied))
     for reader in readers:
         if reader.files:
-            yield from _decrypted(commits, reader)
+            yield from _encrypted_differences(commits, reader)
 
 
-def _of_pair(pair: Pair, causes: _Causes, heirs: dict[tuple[str, str], Applier]) -> Iterator[Difference]:
+def _compare_pair(pair: Pair, causes: _Causes, heirs: dict[tuple[str, str], Applier]) -> Iterator[Difference]:
     (applier, item), (old_applier, old) = pair
     blind = causes.blind(*pair)
     if not blind and owner_of(applier) != owner_of(old_applier):
-        blind = _handed_over(pair, heirs, causes.files(*pair))
+        blind = _handover_risk(pair, heirs, causes.files(*pair))
     if blind:
         yield Difference(pair.now, pair.was, causes.files(*pair) | blind.files, blind)
     elif not is_same(item.root, old.root):
@@ -78,8 +86,11 @@ def _ids(applied: Applied) -> Ids:
     return id(applied[0]), id(applied[1])
 
 
-def _handed_over(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
-    """Describe the move of an object to another applier, if that may delete it or apply it for the first time."""
+def _handover_risk(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths) -> Blind | None:
+    """Describe the move of an object to another applier, if that may delete it or apply it for the first time.
+
+    `heirs` are the appliers of the later commit, by the name under which Argo CD or Flux tracks their objects.
+    """
     (applier, item), (old_applier, old) = pair
     heir = heirs.get(owner_of(old_applier))
     if old_applier.by:
@@ -99,7 +110,7 @@ def _handed_over(pair: Pair, heirs: dict[tuple[str, str], Applier], files: Paths
     return Blind(str(item), item.place(), text, files, may_delete=True)
 
 
-def _decrypted(commits: Range, reader: Reader) -> Iterator[Difference]:
+def _encrypted_differences(commits: Range, reader: Reader) -> Iterator[Difference]:
     """Yield the differences of the objects that ksops decrypts, which no build contains."""
     after = _encrypted_objects(commits.after, reader.after)
     before = _encrypted_objects(commits.before, reader.before)

@@ -1,4 +1,9 @@
-"""Compare two versions of an object, field by field."""
+"""Compare two versions of an object, field by field.
+
+A leaf is a value without children, at a path such as `("spec", "replicas")`. A mark is a label or an annotation. Most
+marks are inert, which means that editing them does nothing to machines. The exceptions are directives: marks that
+instruct Cluster API or a GitOps tool, such as Argo CD's sync option `Replace=true`.
+"""
 
 from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
@@ -9,21 +14,21 @@ from workflows.verify.edits.values import Path
 from workflows.verify.objects import Object
 from workflows.yamls.located import Node
 
-_DIRECTIVES = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
+_DIRECTIVE_DOMAINS = (*MACHINE_DOMAINS, "fluxcd.io", "argoproj.io", "helm.sh")
 """The domains of the labels and annotations on which a controller of machines, or an applier, may act."""
-_UNDERSTOOD = (
+_UNDERSTOOD_MARKS = (
     *(f"cluster.x-k8s.io/{name}" for name in ("cluster-name", "deployment-name", "paused")),
     *("node.cluster.x-k8s.io/*", "*.node.cluster.x-k8s.io/*", "clusterctl.cluster.x-k8s.io/*"),
     *(f"argocd.argoproj.io/{name}" for name in ("sync-wave", "compare-options", "manifest-generate-paths")),
     *("notifications.argoproj.io/*", "kustomize.toolkit.fluxcd.io/prune", "helm.sh/resource-policy", "helm.sh/chart"),
 )
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
-_KEEPING = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissingResource=")
+_HARMLESS_SYNC_OPTIONS = ("Prune=", "Delete=", "PruneLast=", "SkipDryRunOnMissingResource=")
 _NOT_APPLIED = ("status", "sops")
 
 
 def is_same(new_node: Node, old_node: Node) -> bool:
-    """Unlike `==`, this ignores locations, and tells 1 from true."""
+    """Return whether two nodes have the same content. Unlike `==`, this ignores locations, and tells 1 from true."""
     new, old = new_node.value, old_node.value
     if new is old:
         return True
@@ -65,6 +70,7 @@ def meaningful(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
 
 
 def is_inert(path: Path, values: tuple[Any, Any]) -> bool:
+    """Return whether an edit of this leaf can be ignored. `values` are its new and its old value."""
     if is_mark(path):
         return not _is_directive(str(path[-1]), values)
     return path[0] in _NOT_APPLIED or (path[0] == "metadata" and path[-1] != "namespace" and len(path) < 3)
@@ -78,8 +84,9 @@ def is_mark(path: Path) -> bool:
 def _is_directive(key: str, values: tuple[Any, Any]) -> bool:
     if key == _SYNC_OPTIONS:  # `Force` and `Replace` delete the object
         changed_options = _options(values[0]) ^ _options(values[1])
-        return not all(option.startswith(_KEEPING) for option in changed_options)
-    return is_in(key.partition("/")[0], _DIRECTIVES) and not any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD)
+        return not all(option.startswith(_HARMLESS_SYNC_OPTIONS) for option in changed_options)
+    domain = key.partition("/")[0]
+    return is_in(domain, _DIRECTIVE_DOMAINS) and not any(fnmatchcase(key, pattern) for pattern in _UNDERSTOOD_MARKS)
 
 
 def _options(annotation: object) -> set[str]:

@@ -10,11 +10,14 @@ from workflows.verify.rules.appliers import OURS
 
 
 class Role(Enum):
+    """The way in which a change of an object can affect machines, which decides how `plan` examines the change."""
+
     MACHINE = auto()
     """An object of Cluster API, of one of its providers, or of a host inventory."""
     ORCHESTRATOR = auto()
     """A part of this tool. It can hold a machine, but replaces none for a commit."""
     APPLIER = auto()
+    """An Argo CD or Flux object that applies other objects."""
     SOURCE = auto()
     """A Flux source."""
     DATA = auto()
@@ -30,20 +33,20 @@ _WORDS = r"machinedeployment|baremetalhost|clusterctl|talosctl|\bcluster-?api\b"
 NAMES_MACHINES = re.compile("|".join((*map(re.escape, MACHINE_DOMAINS), _WORDS, _COMMAND)), re.IGNORECASE)
 OF_PROVIDERS = re.compile(r"(baremetal-operator|capi|capi-[\w-]+|capm3|cabpt|cacppt|caph|capt|sidero|tink)-system")
 """The default namespaces of Cluster API and its bare-metal providers, which are mostly installed outside the tree."""
-_DATA = {
+_DATA_KINDS = {
     *(("", "ConfigMap"), ("", "Secret"), ("bitnami.com", "SealedSecret")),
     *(("external-secrets.io", kind) for kind in ("ExternalSecret", "SecretStore", "ClusterSecretStore")),
 }
-_CORE = {
+_CORE_APPLICATION_KINDS = {
     *("Endpoints", "LimitRange", "Namespace", "PersistentVolume", "PersistentVolumeClaim", "Pod", "PodTemplate"),
     *("ReplicationController", "ResourceQuota", "Service", "ServiceAccount"),
 }
-_PASSIVE = ("rbac.authorization.k8s.io", "monitoring.coreos.com", "grafana.integreatly.org")
+_PASSIVE_GROUPS = ("rbac.authorization.k8s.io", "monitoring.coreos.com", "grafana.integreatly.org")
 """The API groups whose objects only permit or observe, so that they may even name Cluster API."""
-_OF_KUBERNETES = ("apiextensions", "apiregistration", "discovery", "networking", "node", "scheduling", "storage")
-_OF_APPLICATIONS = {
-    *_PASSIVE,
-    *("apps", "autoscaling", "batch", "policy", *(f"{name}.k8s.io" for name in _OF_KUBERNETES)),
+_KUBERNETES_GROUPS = ("apiextensions", "apiregistration", "discovery", "networking", "node", "scheduling", "storage")
+_APPLICATION_GROUPS = {
+    *_PASSIVE_GROUPS,
+    *("apps", "autoscaling", "batch", "policy", *(f"{name}.k8s.io" for name in _KUBERNETES_GROUPS)),
     *("gateway.networking.k8s.io", "snapshot.storage.k8s.io", "autoscaling.k8s.io", "externaldns.k8s.io"),
     *("cert-manager.io", "trust.cert-manager.io", "keda.sh", "volsync.backube", "postgresql.cnpg.io"),
     *("cilium.io", "metallb.io", "k8s.cni.cncf.io", "traefik.io", "traefik.containo.us", "gateway.envoyproxy.io"),
@@ -65,7 +68,7 @@ def role_of(item: Object) -> Role:
         return Role.UNKNOWN
     if _is_of_orchestrator(item):
         return Role.ORCHESTRATOR
-    if kind in _DATA:
+    if kind in _DATA_KINDS:
         return Role.DATA
     return Role.APPLICATION if _is_of_application(item) else Role.UNKNOWN
 
@@ -81,10 +84,10 @@ def _is_of_orchestrator(item: Object) -> bool:
 
 def _is_of_application(item: Object) -> bool:
     if not item.group:
-        return item.kind in _CORE
+        return item.kind in _CORE_APPLICATION_KINDS
     if item.group == _ADMISSION:  # a mutating webhook or policy can rewrite a pool
         return item.kind.startswith("Validating")
-    return item.group in _OF_APPLICATIONS or (item.group, item.kind) == (ARGO, "AppProject")
+    return item.group in _APPLICATION_GROUPS or (item.group, item.kind) == (ARGO, "AppProject")
 
 
 def is_add_on(item: Object) -> bool:
@@ -98,6 +101,6 @@ def is_in(name: str, domains: tuple[str, ...]) -> bool:
 
 def names_machines(item: Object) -> bool:
     """Return whether an object that is otherwise harmless may act on machines, as a provider or a Job can."""
-    if item.group in _PASSIVE:
+    if item.group in _PASSIVE_GROUPS:
         return False
     return bool(OF_PROVIDERS.fullmatch(item.namespace) or NAMES_MACHINES.search(json.dumps(item.root.plain())))

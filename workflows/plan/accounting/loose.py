@@ -1,4 +1,9 @@
-"""Account for a changed file that no applier reads. A program outside this tree still may."""
+"""Account for a changed file that no applier reads. A program outside this tree still may.
+
+A file is loose if no Argo CD Application, Flux object or kustomization reads it. Documentation and the settings of
+linters are unrelated to machines. A manifest is compared as written, and a script matters if it takes part in a
+deployment. Any other file is reported as unread.
+"""
 
 import os
 from collections.abc import Callable, Iterator, Mapping
@@ -29,7 +34,10 @@ _HOUSEKEEPING_FOLDERS = (".vscode", ".idea", ".devcontainer", ".renovate", "issu
 def loose(
     commits: Range, path: str, deploying: Callable[[], Mapping[str, str]]
 ) -> Iterator[Account | Difference | Doubt]:
-    """`deploying` returns the programs that take part in a deployment."""
+    """Yield the status of one changed file, the differences in its objects, or a doubt about it.
+
+    `deploying` returns the programs that take part in a deployment. It is called only if the file is a program.
+    """
     *folders, name = commits.changed[path].lower().split("/")
     if _matches(name, _DOCUMENTATION):
         yield Account(path, Status.UNRELATED, "documentation")
@@ -47,13 +55,13 @@ def loose(
         yield _unread(path, "has changed outside this folder; run plan in the root of the repository")
     elif name.endswith((*YAML, JSON)) and _is_manifest(commits, path):  # somebody may apply it by hand
         yield Account(path, Status.UNRELATED, "its objects are the same")  # unless a difference follows
-        yield from _of_manifest(commits, path)
+        yield from _manifest_differences(commits, path)
     elif not is_program(commits.changed[path]):
         yield _unread(path, "has changed, and nothing in this tree shows what reads it")
     elif new_text != old_text and without_pins(new_text) == without_pins(old_text):
         yield Account(path, Status.UNRELATED, "only the versions of CI actions have changed")
     else:
-        yield _of_program(path, deploying().get(path))
+        yield _account_for_program(path, deploying().get(path))
 
 
 def _is_manifest(commits: Range, path: str) -> bool:
@@ -62,14 +70,14 @@ def _is_manifest(commits: Range, path: str) -> bool:
     return all(has_only_objects(tree, path) for tree in commits.trees)
 
 
-def _of_manifest(commits: Range, path: str) -> Iterator[Difference]:
+def _manifest_differences(commits: Range, path: str) -> Iterator[Difference]:
     nobody = Applier(path, Engine.UNKNOWN, [], reached=False)
     after = [(nobody, item) for item in commits.after.sources.objects(path)]
     before = [(nobody, item) for item in commits.before.sources.objects(path)]
     return as_written(commits, after, before)
 
 
-def _of_program(path: str, deployer: str | None) -> Account | Doubt:
+def _account_for_program(path: str, deployer: str | None) -> Account | Doubt:
     if deployer is None:
         return Account(path, Status.UNRELATED, "a program that names no tool that applies manifests")
     if deployer == path:

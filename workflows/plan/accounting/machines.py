@@ -1,4 +1,9 @@
-"""Decide whether the rules understand a difference in a Cluster API object or a host. By default they do not."""
+"""Decide whether the rules understand a difference in a Cluster API object or a host. By default they do not.
+
+Other modules of `plan` predict rollouts, scale-downs and lost hosts. If they report nothing about an edit, it may be
+harmless, or they may not know the field. This module tells those cases apart with lists of known fields. Any other edit
+becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is replaced".
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -26,7 +31,7 @@ from workflows.verify.rules.rejected import reported
 from workflows.verify.tree import Applied, Pair, Tree, name_of
 
 _FOR_NEW_MACHINES = ("spec.configPatches", "spec.strategicPatches", "spec.environmentRef", "spec.bootFromDiskMethod")
-_FIELDS = {
+_UNDERSTOOD_FIELDS = {
     ("metal3.io", "BareMetalHost"): ("spec.online", "spec.description"),
     (SIDERO, "Server"): (*_FOR_NEW_MACHINES, "spec.cordoned"),
     (SIDERO, "ServerClass"): (*_FOR_NEW_MACHINES, "spec.selector", "spec.qualifiers"),
@@ -79,14 +84,14 @@ class Machines:
             return doubt_about(difference, "")  # it takes the text of the cause
         if difference.is_edit:
             return self._doubt_about_edit(difference, place)
-        if difference.after and self._exists(difference.after):
+        if difference.after and self._existed_before(difference.after):
             return doubt_about(difference, "is defined a second time, and the last one applied wins")
         is_understood = self._may_be_added(difference.item) if difference.after else _may_be_removed(difference.item)
         if is_understood:
             return None
         return doubt_about(difference, f"{difference.verb}, and plan does not evaluate that")
 
-    def _exists(self, added: Applied) -> bool:
+    def _existed_before(self, added: Applied) -> bool:
         applier, item = added
         for namesake in self.before.around(applier, name_of).get(item.name, ()):
             old_applier, old = namesake
@@ -150,20 +155,20 @@ class Machines:
                 return False  # the same kind and name in another API group is another object
             return is_under(path, topology.OF_A_CLUSTER)
         if item.is_a(CLUSTER_CLASS):
-            return id(item) in self._used and is_under(path, topology.OF_A_CLASS)
-        if item.is_machine_template and self._used.get(id(item)) and refused(item, old):
+            return id(item) in self._templates_in_use and is_under(path, topology.OF_A_CLASS)
+        if item.is_machine_template and self._templates_in_use.get(id(item)) and refused(item, old):
             return False  # a provider without a webhook admits the edit, and the ClusterClass then rolls it out
         if _is_template(item):  # a ClusterClass elsewhere would roll out an edit that is not rejected
-            return id(item) in self._used or bool(refused(item, old)) or not edited(item, old)
-        return is_under(path, _FIELDS.get((item.group, item.kind), ()))
+            return id(item) in self._templates_in_use or bool(refused(item, old)) or not edited(item, old)
+        return is_under(path, _UNDERSTOOD_FIELDS.get((item.group, item.kind), ()))
 
     def _unused_note(self, item: Object) -> str:
-        is_unused = (_is_template(item) or item.is_a(CLUSTER_CLASS)) and id(item) not in self._used
+        is_unused = (_is_template(item) or item.is_a(CLUSTER_CLASS)) and id(item) not in self._templates_in_use
         return ", because no pool of this tree uses it" if is_unused else ""
 
     @cached_property
-    def _used(self) -> dict[int, bool]:
-        """Return the identity of each template and ClusterClass that makes a supported pool, and if a topology does."""
+    def _templates_in_use(self) -> dict[int, bool]:
+        """Map the `id` of each template and ClusterClass in use to whether a Cluster's topology uses it."""
         is_of_topology: dict[int, bool] = {}
         for applier, item in self.after.applied:
             if not applier.reached:
@@ -198,7 +203,7 @@ def _cluster_names(tree: Tree) -> set[str]:
 
 
 def _has_moved(difference: Difference) -> bool:
-    """Return whether a namespace that is written out, or no longer is, may not be the one that applied without it."""
+    """Return whether adding or removing `metadata.namespace` changes the namespace that the object ends up in."""
     return len({namespace_of(applied) or "default" for applied in difference.ends}) > 1
 
 
@@ -209,12 +214,12 @@ def _is_template(item: Object) -> bool:
 
 
 def _is_passed_on(item: Object, path: Path) -> bool:
-    """Return whether the mark is one for future machines, or one that `of_controllers` judges."""
+    """Return whether a label or annotation is meant for future machines, or is judged by `of_controllers`."""
     return path[0] == "spec" and (_is_template(item) or (item.is_pool and str(path[-1]).endswith("/remediate-machine")))
 
 
 def _may_be_removed(item: Object) -> bool:
-    """Of a missing template, the rule `missing-template` reports what follows."""
+    """Return whether removing the object is understood. The rule `missing-template` covers templates in use."""
     return _is_template(item) or item.is_a(MACHINE_HEALTH_CHECK) or item.kind == "MachineDrainRule"
 
 

@@ -1,4 +1,12 @@
-"""The terms of the accounting."""
+"""The data types with which `plan` accounts for each file that a git range changes.
+
+An applier is an Argo CD Application, a Flux object or a plain folder that applies manifests. `plan` renders every
+applier at both ends of the `Range`, and each object that is not the same is a `Difference`. Rendering is not always
+complete: a variable may come from a Secret, for example. An object can then "differ unseen", and a `Blind` says why.
+
+A change that may reach a machine in a way that `plan` cannot predict becomes a `Doubt`. In the end, each changed file
+gets an `Account`, which says that it is understood, unrelated to machines, or unread because of a doubt.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -143,6 +151,8 @@ class Status(StrEnum):
 
 
 class Account(NamedTuple):
+    """The status of one changed file and the reason for it, as `plan --files` lists them."""
+
     path: str
     status: Status
     why: str

@@ -1,4 +1,9 @@
-"""Find the scripts and CI workflows that take part in a deployment, even if only another one names the tool."""
+"""Find the scripts and CI workflows that take part in a deployment, even if only another one names the tool.
+
+For example, a CI workflow sets `VERSION` and runs `deploy.sh`, which calls kubectl. An edit of the workflow can then
+replace machines. This module builds a call graph from the file names that each program mentions, marks the programs
+that name a deployment tool, and extends the mark to their callers and callees.
+"""
 
 import os
 import re
@@ -24,14 +29,14 @@ _DEPLOYS = re.compile(
     r"|kapp|kpt|kluctl|kubecfg|skaffold|timoni|werf|ytt|(oc|tk) apply|k8s-deploy|(?i:kube_?config))\b"
 )
 _PIN = re.compile(r"^([ -]*uses: *[\"']?[\w./-]+)(?<!\.yml)(?<!\.yaml)@[\w./-]+[\"']? *(#.*)?$", re.MULTILINE)
-"""The version of an action. A reusable workflow is none: it may be the deployment itself."""
+"""Matches the version of a CI action, but not of a reusable workflow, which may be the deployment itself."""
 _NEVER_RUN = re.compile(r"renovate.*\.json5?$|(dependabot|labeler|labels)\.ya?ml$|\.md$|CODEOWNERS$")
 _PATH = re.compile(r"[\w.-]+(?:/[\w.-]+)*")
 _WORD = re.compile(r"/?[\w.-]+")
 
 
 def is_program(name: str) -> bool:
-    """`name` is the file's name in the repository."""
+    """Return whether a file is a script or a CI definition, judging by its path in the repository."""
     *folders, last = name.lower().split("/")
     if any(folder in _PROGRAM_FOLDERS for folder in folders):
         return True
@@ -39,6 +44,7 @@ def is_program(name: str) -> bool:
 
 
 def without_pins(text: str) -> str:
+    """Remove the versions of CI actions, so that `uses: actions/checkout@v4` becomes `uses: actions/checkout`."""
     return _PIN.sub(r"\1", text)
 
 
@@ -87,7 +93,7 @@ def _machine_inputs(tree: Tree, names: dict[str, str]) -> set[str]:
 
 
 def _names_any(text: str, inputs: set[str]) -> bool:
-    """A program that names such a file may rewrite or apply it, with whatever tool."""
+    """Return whether a program mentions one of these paths. If so, it may rewrite or apply it with any tool."""
     without_roots = re.sub(r"\$\w+|\.+/", " ", text)  # as in $ROOT/lab and ../lab
     return not inputs.isdisjoint(_PATH.findall(without_roots))
 
@@ -103,6 +109,7 @@ def _word_for(name: str) -> str:
 
 
 def _spread(deployers: dict[str, str], links: dict[str, list[str]]) -> None:
+    """Add to `deployers` every program that can be reached from one of them through `links`."""
     queue = list(deployers)
     for path in queue:
         for linked in links.get(path, ()):

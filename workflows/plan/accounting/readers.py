@@ -1,4 +1,9 @@
-"""Find the changed files that each applier reads, and pair the appliers of the two commits."""
+"""Find the changed files that each applier reads, and pair the appliers of the two commits.
+
+An applier is an Argo CD Application, a Flux object or a folder that applies manifests. A `Reader` joins its two
+versions. A file can affect it directly, as a manifest or a patch of its build. A file can also affect it from upstream,
+as when a parent Kustomization patches the applier's own manifest or the ConfigMap with its variables.
+"""
 
 import os
 from collections import Counter
@@ -59,24 +64,28 @@ class Reader:
 
 
 def readers(commits: Range) -> list[Reader]:
+    """Return a reader for every applier of either commit, including those that read no changed file."""
     inputs = _Inputs(commits)
     all_readers = []
-    for after, before in _paired(commits.after.appliers, commits.before.appliers):
+    for after, before in _pair_appliers(commits.after.appliers, commits.before.appliers):
         sides = [(tree, applier) for tree, applier in ((commits.after, after), (commits.before, before)) if applier]
         files: Paths = frozenset()
         for tree, applier in sides:
-            files |= inputs.of(tree, applier)
+            files |= inputs.read_by(tree, applier)
         resources: Paths = frozenset()
         if files:  # most appliers read no changed file, and a tree may have thousands
             for _, applier in sides:
-                resources |= files & commits.among(_resources(applier))
+                resources |= files & commits.among(_manifest_files(applier))
         all_readers.append(Reader(after, before, files, resources, sides=sides))
     _follow_upstream(commits, all_readers)
     return all_readers
 
 
-def _paired(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Applier | None, Applier | None]]:
-    """Pair by identity, and what is left by name: the folder of a top-level applier is part of the identity."""
+def _pair_appliers(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Applier | None, Applier | None]]:
+    """Yield each applier's (later, earlier) versions, with None for a commit that lacks it.
+
+    Moving a top-level folder changes the identity of its appliers, so those without a match are paired by name.
+    """
     later = _by_identity(after)
     earlier = _by_identity(before)
     unpaired = grouped((owner_of(applier), applier) for key, applier in earlier.items() if key not in later)
@@ -92,7 +101,7 @@ def _paired(after: list[Applier], before: list[Applier]) -> Iterator[tuple[Appli
 
 
 def _by_identity(appliers: list[Applier]) -> dict[object, Applier]:
-    """Appliers with the same identity are numbered, so that none is lost."""
+    """Index the appliers by identity. Those with the same identity are numbered, so that none is lost."""
     counts = Counter[object]()
     by_identity: dict[object, Applier] = {}
     for applier in appliers:
@@ -117,13 +126,15 @@ def owner_of(applier: Applier) -> tuple[str, str]:
     return applier.label, applier.by.namespace if applier.by else ""
 
 
-def _resources(applier: Applier) -> Iterator[str]:
+def _manifest_files(applier: Applier) -> Iterator[str]:
     for build in applier.builds:
         if not (build.is_chart or build.by_plugin):
             yield from (item.path for item in build.objects if os.path.basename(item.path) not in FILE_NAMES)
 
 
 class _Inputs:
+    """An index of the changed files, for finding those that an applier reads."""
+
     def __init__(self, commits: Range) -> None:
         self._commits = commits
         self._paths = [*commits.changed, *commits.aliases]
@@ -135,10 +146,10 @@ class _Inputs:
         for tree in commits.trees:
             self._by_chart[id(tree)] = grouped((tree.charts.of(path), path) for path in self._paths)
 
-    def of(self, tree: Tree, applier: Applier) -> Paths:
+    def read_by(self, tree: Tree, applier: Applier) -> Paths:
         paths: list[str] = []
         for build in applier.builds:
-            paths += self._of_build(tree, build)
+            paths += self._build_inputs(tree, build)
         if applier.by:
             paths += self._values_of_remote_charts(applier.by)
         elif has_chart(applier):  # one applier stands for all that nothing refers to
@@ -146,7 +157,7 @@ class _Inputs:
                 paths += self._by_chart[id(tree)].get(chart, ())
         return self._commits.among(paths)
 
-    def _of_build(self, tree: Tree, build: Build) -> Iterator[str]:
+    def _build_inputs(self, tree: Tree, build: Build) -> Iterator[str]:
         if build.is_chart:
             crds = os.path.normpath(f"{build.folder}/crds")  # applied, but not rendered
             yield from set(self._by_chart[id(tree)].get(build.folder, ())) - set(self._below.get(crds, ()))
@@ -159,7 +170,7 @@ class _Inputs:
                 # Of a plain folder, only manifests are applied. Any other file there has another purpose.
                 if build.folders or path in tree.sources.problems or has_only_objects(tree, path):
                     yield path
-        unrecorded = list(_unfollowed(tree, build))
+        unrecorded = list(_unrecorded_files(tree, build))
         if build.partial:
             unrecorded += of_charts(tree, build)
         for path in unrecorded:
@@ -177,7 +188,7 @@ def has_only_objects(tree: Tree, path: str) -> bool:
     return all(map(objects_in, tree.sources.documents(path) or ())) and path not in tree.sources.problems
 
 
-def _unfollowed(tree: Tree, build: Build) -> Iterator[str]:
+def _unrecorded_files(tree: Tree, build: Build) -> Iterator[str]:
     for folder in build.folders:
         content = tree.sources.kustomization(folder)
         if content is None:

@@ -1,4 +1,11 @@
-"""Find the objects that a controller rewrites, where the tree shows the link."""
+"""Find the objects that a controller rewrites, where the tree shows the link.
+
+A commit can change machines without touching their manifests, by reconfiguring a controller that does. Three such
+controllers are recognized: the cluster autoscaler, a runtime extension of Cluster API, and Flux's image automation. The
+latter rewrites the lines that have a marker:
+
+    version: v1.33.1  # {"$imagepolicy": "flux-system:kubernetes:tag"}
+"""
 
 import re
 from collections.abc import Iterator

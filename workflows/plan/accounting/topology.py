@@ -1,4 +1,9 @@
-"""Which edits of a Cluster and of its ClusterClass are understood."""
+"""Which edits of a Cluster and of its ClusterClass are understood.
+
+Cluster API generates the pools of such a Cluster from `spec.topology` and the class, so they have no manifests to
+compare. `plan` predicts the effect of a new version, size or worker template. It does not evaluate the class's patches
+and variables. Those fields are collected as named inputs at both commits, and an input that differs becomes a `Doubt`.
+"""
 
 import re
 from collections.abc import Iterator
@@ -19,7 +24,7 @@ from workflows.verify.rules.references import inline_templates_of, templates_of
 from workflows.verify.tree import Tree
 from workflows.yamls.located import Node
 
-_HOLDS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/hold-upgrade-sequence")
+_UPGRADE_DELAYS = ("topology.cluster.x-k8s.io/defer-upgrade", "topology.cluster.x-k8s.io/hold-upgrade-sequence")
 """The annotations that hold back the upgrade of a pool in a Cluster's `spec.topology`.
 
 Removing one starts that upgrade.
@@ -29,14 +34,14 @@ _IN_PLACE = (
     *("minReadySeconds", "readinessGates", "strategy.rollingUpdate", "rollout.strategy.rollingUpdate"),
     *("machineHealthCheck.nodeStartupTimeout", "healthCheck.checks.nodeStartupTimeoutSeconds"),
 )
-_OF_A_POOL = (*_IN_PLACE, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
+_POOL_FIELDS = (*_IN_PLACE, "replicas", "variables", "version", "class", "failureDomain", "rollout.after")
 _REFERENCES = ("ref", "templateRef", "template")
 OF_A_CLUSTER = (
     *(f"spec.{name}" for name in ("paused", "availabilityGates", "controlPlaneRef")),
     *(f"spec.infrastructureRef.{name}" for name in ("apiVersion", "apiGroup", "namespace")),
     *(f"spec.topology.{name}" for name in ("version", "variables", "class", "classRef", "classNamespace")),
     *(f"spec.topology.controlPlane.{name}" for name in (*_IN_PLACE, "replicas", "variables", "rollout")),
-    *(f"spec.topology.workers.machineDeployments.*.{name}" for name in _OF_A_POOL),
+    *(f"spec.topology.workers.machineDeployments.*.{name}" for name in _POOL_FIELDS),
     "spec.topology.workers.machinePools.*.replicas",
 )
 OF_A_CLASS = (
@@ -56,8 +61,8 @@ def edits(item: Object, old: Object) -> dict[Path, tuple[Any, Any]]:
     root, old_root = item.root, old.root
     for field in ("machineDeployments", "machinePools"):
         path = (*workers, field)
-        root = _with(root, path, _shared_pools(item, old, path))
-        old_root = _with(old_root, path, _shared_pools(old, item, path))
+        root = _replace_at(root, path, _shared_pools(item, old, path))
+        old_root = _replace_at(old_root, path, _shared_pools(old, item, path))
     edited = {}
     for leaf, values in fields.meaningful(Object(root), Object(old_root)).items():
         if any(value not in (None, {}) for value in values):  # an empty mapping is the same as none
@@ -74,11 +79,11 @@ def _pool_name(pool: Node) -> str:
     return pool.text("name") or pool.text("class")  # in a ClusterClass, it has only the latter
 
 
-def _with(node: Node, path: tuple[str, ...], content: dict[str, Node]) -> Node:
+def _replace_at(node: Node, path: tuple[str, ...], content: dict[str, Node]) -> Node:
     if not path:
         return Node(content, node.place)
     below = node.at(path[0]) or Node({}, node.place)
-    return Node(node.entries() | {path[0]: _with(below, path[1:], content)}, node.place)
+    return Node(node.entries() | {path[0]: _replace_at(below, path[1:], content)}, node.place)
 
 
 def size_is_live(old: Object, path: Path) -> bool:
@@ -117,7 +122,7 @@ def of_classes(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]
 
 
 def _differs(key: str, new: dict[str, Any], former: dict[str, Any]) -> bool:
-    """A pool that only one version has is added or removed. Any other input counts also then."""
+    """Return whether an input has changed. A pool that is added or removed does not count as a changed input."""
     if key.startswith("pool ") and not (key in new and key in former):
         return False
     return bool(new.get(key) != former.get(key))
@@ -143,7 +148,7 @@ def _topology_inputs(seen: Seen, spec: Node) -> dict[str, Any]:
         if field == "machinePools" or cluster_class is None:  # else `rolled` compares the templates of the classes
             keys.append("class")
         for pool in spec.items("workers", field):
-            holds = pool.entries("metadata", "annotations").keys() & _HOLDS
+            holds = pool.entries("metadata", "annotations").keys() & _UPGRADE_DELAYS
             inputs[f"pool {pool.text('name')}"] = [holds, *(plain_at(pool, key) for key in keys)]
     if cluster_class is None:
         return inputs | {"its ClusterClass": spec.text("classRef", "name") or spec.text("class")}

@@ -1,4 +1,4 @@
-"""Turn doubts into findings."""
+"""Turn doubts, the changes whose effect on machines is unknown, into the `unread` warnings that `plan` prints."""
 
 from collections.abc import Iterable, Iterator
 
