@@ -76,9 +76,9 @@ class Charts:
         return self._outermost(self.folders, path)
 
     def _outermost(self, charts: set[str], path: str) -> str | None:
-        return next((at for at in (".", *trail_of(path)) if at in charts and self._has(at, path)), None)
+        return next((at for at in (".", *trail_of(path)) if at in charts and self._owns(at, path)), None)
 
-    def _has(self, chart: str, path: str) -> bool:
+    def _owns(self, chart: str, path: str) -> bool:
         """Return whether the path belongs to the chart.
 
         A chart at the repository root owns only the usual chart files.
@@ -95,14 +95,14 @@ class Charts:
         place = release.at.place if release else Place(os.path.normpath(f"{folder}/Chart.yaml"), 1)
         if self._helm is None:
             text = f"the chart {folder} is not rendered, its {NOT_VERIFIED}"
-            build.problems.append(warning("unread", place.path, place, text, next=_verified(folder, release)))
+            build.problems.append(warning("unread", place.path, place, text, next=_verify_command(folder, release)))
             build.partial = True
             return build
         try:
-            text, build.depends_on = self._rendered(self._helm, folder, release)
-            _take(build, folder, text, place)
+            text, build.depends_on = self._run_helm(self._helm, folder, release)
+            _add_rendered_objects(build, folder, text, place)
         except NotRendered as error:
-            build.problems.append(_not_rendered(folder, release, place, str(error)))
+            build.problems.append(_render_failure(folder, release, place, str(error)))
             build.partial = True
         return build
 
@@ -119,9 +119,9 @@ class Charts:
         unread = warning("unread", place.path, place, text, next=command)
         return [Build(folders[0], problems=[unread], partial=True, is_chart=True)]
 
-    def _rendered(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
+    def _run_helm(self, helm: str, folder: str, release: Release | None) -> tuple[str, str]:
         """Return the output of `helm template`, and what else than the tree it depends on. Raises NotRendered."""
-        if link := self._leads_out(folder):
+        if link := self._escaping_symlink(folder):
             raise NotRendered(f"{link} is a link out of this tree")
         command = [helm, "template", "--skip-schema-validation"]  # a `$ref` may name any host, or any file
         with tempfile.TemporaryDirectory() as scratch:
@@ -155,7 +155,7 @@ class Charts:
             raise NotRendered("its output exceeds the size limit")
         return done.stdout, depends_on
 
-    def _leads_out(self, folder: str) -> str | None:
+    def _escaping_symlink(self, folder: str) -> str | None:
         """Return a symlink in the Helm chart that points outside the repository being verified, or None."""
         queue = [folder]
         for top in queue:
@@ -195,7 +195,7 @@ def _templates_and_values(folder: str) -> Iterator[str]:
                     yield Worktree().text(f"{parent}/{name}") or ""
 
 
-def _not_rendered(folder: str, release: Release | None, place: Place, error: str) -> Finding:
+def _render_failure(folder: str, release: Release | None, place: Place, error: str) -> Finding:
     """Return the finding for a Helm chart that failed to render.
 
     It is only a warning if the chart lacks its dependencies or needs values from elsewhere.
@@ -216,7 +216,7 @@ def as_text(values: Node) -> str:
     return json.dumps(values.plain())
 
 
-def _take(build: Build, folder: str, text: str, place: Place) -> None:
+def _add_rendered_objects(build: Build, folder: str, text: str, place: Place) -> None:
     """Add helm's rendered objects to the build, located at line 1 of their template, since output lines do not map
     back.
     """
@@ -232,6 +232,6 @@ def _take(build: Build, folder: str, text: str, place: Place) -> None:
         build.files.add(path)
 
 
-def _verified(folder: str, release: Release | None) -> str:
+def _verify_command(folder: str, release: Release | None) -> str:
     name = f"{shell.name(release.name)} " if release else ""
     return verify_what(f"helm template {name}{shell.path(folder)}")

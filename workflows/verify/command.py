@@ -53,7 +53,7 @@ def verify(
     from workflows.verify.settings import BadSettings
     from workflows.yamls.reading import TooMany
 
-    folder, only = _asked_for(paths)
+    folder, only = _folder_and_files(paths)
     try:
         options = Options(COMMIT if since is None else since, tuple(exclude or ()), only, with_helm(helm))
         with at_most(SECONDS):
@@ -63,14 +63,14 @@ def verify(
     except TooMany as error:
         text = f"{shell.path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
         raise _usage(text) from error
-    _tell(report, output, folder, options, asked=since is not None)
+    _print_and_exit(report, output, folder, options, asked=since is not None)
 
 
 def _usage(text: str) -> Problem:
     return Problem(Exit.USAGE, shell.printable(text))
 
 
-def _asked_for(paths: list[Path]) -> tuple[str, frozenset[str]]:
+def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     """Return the folder to verify and the files to report on. An empty set of files means all of them.
 
     Raise Problem, a usage error, if the paths on the command line are invalid.
@@ -109,7 +109,7 @@ def _require_files(report: "Report", where: str, options: "Options") -> None:
         say(message)
 
 
-def _tell(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
+def _print_and_exit(report: "Report", output: Form, folder: str, options: "Options", *, asked: bool) -> None:
     """Print the `verify` report and set the exit code.
 
     The command fails if the report has errors, or if the requested files or changes could not be verified. `asked` is

@@ -1,4 +1,8 @@
-"""Read files from a git commit, through the same interface as the working tree."""
+"""Read files from a git commit, through the same interface as the working tree.
+
+A `path` is relative to the current directory, as elsewhere in `verify`. A `name` is relative to the repository root, as
+git prints it.
+"""
 
 import os
 from collections.abc import Iterator
@@ -32,9 +36,9 @@ class Commit:
         self.changed: set[str] = set()
         """Files that differ between this commit and the working tree."""
         commit = repository.commit(name)
-        self._take(repository, commit if name == tip else repository.common(commit, tip), "")
+        self._index_files(repository, commit if name == tip else repository.common(commit, tip), "")
 
-    def _take(self, repository: Repository, commit: str, prefix: str) -> None:
+    def _index_files(self, repository: Repository, commit: str, prefix: str) -> None:
         """Index the files of a git commit so that they can be read by path.
 
         The files of checked-out submodules are included, as of the commits at which they are pinned.
@@ -49,7 +53,7 @@ class Commit:
             elif os.path.exists(f"{repository.top}/{name}/.git"):
                 inner = repository.module(name)
                 try:
-                    self._take(inner, inner.commit(entry.id), f"{prefix}{name}/")
+                    self._index_files(inner, inner.commit(entry.id), f"{prefix}{name}/")
                 except NoCommit as error:
                     raise NoCommit(f"submodule {name}: {error}", f"git -C {shell.path(name)} fetch --all") from error
             else:
@@ -84,12 +88,12 @@ class Commit:
 
     def links(self) -> dict[str, str]:
         """Return the target of each symlink, by name."""
-        return {name: self._behind(name) for name in self._opaque if name in self._files}
+        return {name: self._resolve_links(name) for name in self._opaque if name in self._files}
 
     def is_same(self, path: str) -> bool:
         """Return whether the file is identical in the working tree and in this commit."""
         name = self.repository.inside(path)
-        target = self._behind(name)
+        target = self._resolve_links(name)
         return target in self._files and not {name, target} & self.changed
 
     def is_same_in(self, other: "Commit", path: str) -> bool:
@@ -98,11 +102,11 @@ class Commit:
         return entry is not None and entry == other._entry_behind(path)
 
     def _entry_behind(self, path: str) -> Entry | None:
-        name = self._behind(self.repository.inside(path))
+        name = self._resolve_links(self.repository.inside(path))
         return self._files[name][1] if name in self._files else None
 
     def text(self, path: str) -> str | None:
-        name = self._behind(self.repository.inside(path))
+        name = self._resolve_links(self.repository.inside(path))
         if name not in self._files:
             return None
         return decoded(self._content(name))
@@ -112,12 +116,12 @@ class Commit:
         return name == "." or name in self._names or not self._opaque.isdisjoint(trail_of(name))
 
     def under(self, folder: str) -> Iterator[str]:
-        return self._listed(folder, hidden=False)
+        return self._list_files(folder, hidden=False)
 
     def hidden(self, folder: str) -> Iterator[str]:
-        return self._listed(folder, hidden=True)
+        return self._list_files(folder, hidden=True)
 
-    def _listed(self, folder: str, *, hidden: bool) -> Iterator[str]:
+    def _list_files(self, folder: str, *, hidden: bool) -> Iterator[str]:
         root = self.repository.inside(folder)
         for name in sorted(self._files):
             inside = root == "." or name.startswith(f"{root}/")
@@ -138,7 +142,7 @@ class Commit:
             if archive.is_file():
                 files[f"charts/{archive.name}"] = archive.read_bytes()
         for name in below(root, [*self._files]):
-            target = self._behind(name)
+            target = self._resolve_links(name)
             leaves_the_copy = any(part in ("", "..") for part in name.split("/"))
             if target in self._files and not leaves_the_copy:
                 files[os.path.relpath(name, root)] = self._content(target)
@@ -151,7 +155,7 @@ class Commit:
         repository, entry = self._files[name]
         return repository.content(entry.id)
 
-    def _behind(self, name: str) -> str:
+    def _resolve_links(self, name: str) -> str:
         """Resolve symlinks within the commit and return the target's name."""
         for _ in range(LINKS):
             if name not in self._files or self._files[name][1].mode != LINK:

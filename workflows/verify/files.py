@@ -170,16 +170,16 @@ class Without:
         return self._files.has(path)
 
     def under(self, folder: str) -> Iterator[str]:
-        return self._kept(self._files.under(folder))
+        return self._filter_paths(self._files.under(folder))
 
     def hidden(self, folder: str) -> Iterator[str]:
-        return self._kept(self._files.hidden(folder))
+        return self._filter_paths(self._files.hidden(folder))
 
-    def _kept(self, paths: Iterator[str]) -> Iterator[str]:
+    def _filter_paths(self, paths: Iterator[str]) -> Iterator[str]:
         """Yield the paths that are neither excluded nor ignored by git. Raises TooMany."""
         count = 0
         for path in filter(self._in_git, paths):
-            if self._is_out(path):
+            if self._is_excluded(path):
                 self.left_out.add(path)
                 continue
             count += 1
@@ -192,7 +192,7 @@ class Without:
     def on_disk(self, folder: str, scratch: str) -> str:
         return self._files.on_disk(folder, scratch)
 
-    def _is_out(self, path: str) -> bool:
+    def _is_excluded(self, path: str) -> bool:
         return is_listed(path, self._folder, self._patterns)
 
 

@@ -49,7 +49,7 @@ class Repository:
 
     def __init__(self, folder: str) -> None:
         """Locate the repository. Raises NoCommit if the folder is not in one."""
-        if not _is_below_one(folder):  # detects most non-repositories without running git
+        if not _has_git_folder_above(folder):  # detects most non-repositories without running git
             raise NoCommit(f"{folder} is not in a git repository")
         self.top = os.path.realpath(git(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
         if not os.path.exists(f"{self.top}/.git"):
@@ -66,10 +66,10 @@ class Repository:
             sha = ""
         if not sha.isalnum():
             where = "a shallow clone" if self._is_shallow else "this repository"
-            raise NoCommit(f"there is no commit {name} in {where}", self._fetch(name))
+            raise NoCommit(f"there is no commit {name} in {where}", self._fetch_command(name))
         return sha
 
-    def _fetch(self, name: str) -> str:
+    def _fetch_command(self, name: str) -> str:
         remotes = git(self.top, "remote").split()
         remote, _, branch = name.partition("/")
         if branch and (remote in remotes or remote == "origin"):
@@ -168,10 +168,11 @@ class Repository:
         stdin.flush()
         about = stdout.readline().split()
         if len(about) != 3:
-            raise _left_behind()
+            raise _partial_clone_error()
         return stdout.read(int(about[2]) + 1)[:-1]
 
     def _batch(self) -> tuple[IO[bytes], IO[bytes]]:
+        """Return the pipes of one long-running `git cat-file --batch`, so that no file needs a process of its own."""
         if self._process is None:
             command = ("git", "-C", self.top, *SAFE, "cat-file", "--batch")
             pipe, nowhere = subprocess.PIPE, subprocess.DEVNULL
@@ -193,7 +194,7 @@ class Repository:
             self._process.communicate()
 
 
-def _is_below_one(folder: str) -> bool:
+def _has_git_folder_above(folder: str) -> bool:
     folder = os.path.realpath(folder)
     while not os.path.lexists(f"{folder}/.git"):
         parent = os.path.dirname(folder)
@@ -211,7 +212,7 @@ def git(folder: str, *arguments: str, settings: Mapping[str, str] | None = None)
     """Run git and return its output. Raises NoCommit if it fails."""
     done = run(folder, *arguments, settings=settings)
     if b"promisor remote" in done.stderr:
-        raise _left_behind()
+        raise _partial_clone_error()
     if done.returncode:
         message = done.stderr.decode(errors="replace").strip() or arguments[-1]
         advice = _ADVICE.search(done.stderr)  # git's hint on dubious ownership, common in CI containers
@@ -219,7 +220,7 @@ def git(folder: str, *arguments: str, settings: Mapping[str, str] | None = None)
     return done.stdout.decode(errors="surrogateescape")
 
 
-def _left_behind() -> NoCommit:
+def _partial_clone_error() -> NoCommit:
     return NoCommit("this partial clone lacks files of that commit", "git fetch --refetch --no-filter")
 
 

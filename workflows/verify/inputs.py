@@ -1,4 +1,9 @@
-"""The inputs of a source that cannot be rendered, such as a chart. They show whether it changed."""
+"""The inputs of a source that cannot be rendered, such as a chart. They show whether it changed.
+
+The objects that such a source creates are unknown, but what goes into it can be read: the spec of its Application or
+HelmRelease, the objects that the spec names, and the files of the chart and its values. Callers search these inputs,
+for example for the name of a cluster.
+"""
 
 import os
 import re

@@ -177,7 +177,7 @@ def judge(folder: str, options: Options | None = None) -> Report:
         commit = Commit(repository or Repository(folder), options.since)
         same = not commit.changed and not commit.repository.untracked()
         if not same:
-            findings += _changed(tree, commit, patterns, options)
+            findings += _change_findings(tree, commit, patterns, options)
     except NoCommit as error:
         unseen = str(error)
         fetch = error.fetch
@@ -188,11 +188,11 @@ def judge(folder: str, options: Options | None = None) -> Report:
     return Report(
         findings=tuple(at_the_source(_in_order(reported), sources)),
         files=len(tree.paths),
-        objects=len(_judged(tree, reached=True)),
+        objects=len(_checked_objects(tree, reached=True)),
         unseen=unseen,
         fetch=fetch,
         same=same,
-        unreached=len(_judged(tree, reached=False)),
+        unreached=len(_checked_objects(tree, reached=False)),
         left_out=len(files.left_out),
         elsewhere=len(set(findings)) - len(set(reported)),
         missed=tuple(sorted(options.only - {*tree.paths, *tree.used, *files.left_out})),
@@ -210,7 +210,7 @@ def _load(sources: Sources, folder: str, repository: Repository | None, helm: st
     return tree
 
 
-def _changed(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Options) -> Iterator[Finding]:
+def _change_findings(tree: Tree, commit: Commit, patterns: tuple[str, ...], options: Options) -> Iterator[Finding]:
     files = Without(commit, tree.folder, patterns)
     before = _load(Sources(files, tree.sources, commit.is_same), tree.folder, commit.repository, options.helm)
     rules: tuple[Rule, ...] = tuple(partial(rule, before=before, since=options.since) for rule in OF_A_CHANGE)
@@ -228,16 +228,16 @@ def _run_rules(tree: Tree, rules: Iterable[Rule]) -> Iterator[Finding]:
         part = tree.of(reached=reached)
         for rule in rules:
             for finding in rule(part):
-                yield finding if reached else _lowered(finding)
+                yield finding if reached else _as_warning(finding)
 
 
-def _lowered(finding: Finding) -> Finding:
+def _as_warning(finding: Finding) -> Finding:
     if finding.level is Level.WARNING:
         return finding
     return replace(finding, level=Level.WARNING, text=f"{finding.text}{NOBODY}")
 
 
-def _judged(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
+def _checked_objects(tree: Tree, *, reached: bool) -> set[tuple[str, ...]]:
     return {
         (*item.key, os.path.dirname(item.path))
         for applier, item in tree.applied

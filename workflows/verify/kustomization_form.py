@@ -68,7 +68,7 @@ def normal(content: Node) -> Node:
 
 def problems(content: Node) -> Iterator[Problem]:
     """Yield the reasons why kustomize would reject this normalized kustomization."""
-    yield from _of(content, FORM, "")
+    yield from _check_value(content, FORM, "")
     kind = content.text("kind") or "Kustomization"
     if kind not in VERSIONS:
         yield content.nearest("kind")[0].place, f"kind is {kind!r}, expected {' or '.join(VERSIONS)}"
@@ -79,24 +79,24 @@ def problems(content: Node) -> Iterator[Problem]:
         yield content.place, "is empty"
 
 
-def _of(node: Node, shape: Shape, path: str) -> Iterator[Problem]:
+def _check_value(node: Node, shape: Shape, path: str) -> Iterator[Problem]:
     if node.value is None or shape == ANY:
         return
     if isinstance(shape, dict):
-        yield from _mapping(node, shape, path)
+        yield from _check_mapping(node, shape, path)
     elif isinstance(shape, list):
         if not isinstance(node.value, list):
             yield node.place, f"{path} is not a list"
             return
         for item in node.value:
-            yield from _of(item, shape[0], path)
-    elif not _fits(node, shape):
-        yield node.place, f"{path} is {_seen(node)}, expected {shape}"
+            yield from _check_value(item, shape[0], path)
+    elif not _has_type(node, shape):
+        yield node.place, f"{path} is {_describe(node)}, expected {shape}"
 
 
-def _mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[Problem]:
+def _check_mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[Problem]:
     if not isinstance(node.value, dict):
-        yield node.place, f"{path} is {_seen(node)}, expected a mapping"
+        yield node.place, f"{path} is {_describe(node)}, expected a mapping"
         return
     known = {key.lower(): inner for key, inner in shape.items()}
     for key, below in node.value.items():
@@ -105,10 +105,10 @@ def _mapping(node: Node, shape: dict[str, Shape], path: str) -> Iterator[Problem
         if inner is None:
             yield below.place, f"{field} is not a field of a kustomization"
         else:
-            yield from _of(below, inner, field)
+            yield from _check_value(below, inner, field)
 
 
-def _fits(node: Node, shape: str) -> bool:
+def _has_type(node: Node, shape: str) -> bool:
     value = node.value
     if shape == TEXTS:
         return isinstance(value, dict) and all(isinstance(child.value, str | None) for child in value.values())
@@ -117,7 +117,7 @@ def _fits(node: Node, shape: str) -> bool:
     return isinstance(value, bool if shape == FLAG else str)
 
 
-def _seen(node: Node) -> str:
+def _describe(node: Node) -> str:
     if isinstance(node.value, dict | list):
         return "a mapping" if isinstance(node.value, dict) else "a list"
     return repr(node.value)[:60]

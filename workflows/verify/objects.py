@@ -159,6 +159,7 @@ class Object:
 
     @cached_property
     def judged(self) -> bool:
+        """Return whether this is one of the kinds that `verify` checks."""
         return (self.group, self.kind) in _JUDGED or self.is_machine_template
 
     @property

@@ -40,7 +40,7 @@ def rendered(report: "Report", form: Form, missing: str = "") -> str:
 def summary(report: "Report") -> str:
     errors = report.count(Level.ERROR)
     warnings = report.count(Level.WARNING)
-    parts = [f"{plural(errors, 'error')}, {plural(warnings, 'warning')} in {_seen(report)}"]
+    parts = [f"{plural(errors, 'error')}, {plural(warnings, 'warning')} in {_checked_counts(report)}"]
     if report.unreached:
         parts.append(f"{plural(report.unreached, 'object')} not applied")
     if report.left_out:
@@ -50,7 +50,7 @@ def summary(report: "Report") -> str:
     return ", ".join(parts)
 
 
-def _seen(report: "Report") -> str:
+def _checked_counts(report: "Report") -> str:
     return f"{plural(report.objects, 'object')} of {plural(report.files, 'file')}"
 
 

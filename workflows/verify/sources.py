@@ -41,14 +41,14 @@ class Sources:
         """Read and parse errors, by file."""
         self._known, self._is_same = known, is_same
         self._budget = Budget()
-        self._read: dict[str, list[Node] | None] = {}
+        self._documents: dict[str, list[Node] | None] = {}
         self._kustomizations: dict[str, Node | None] = {}
 
     def documents(self, path: str) -> list[Node] | None:
         """Return a file's documents, or None if it does not exist. Unreadable parts are reported once and omitted."""
-        if path not in self._read:
-            self._read[path] = self._parsed(path)
-        return self._read[path]
+        if path not in self._documents:
+            self._documents[path] = self._parse_file(path)
+        return self._documents[path]
 
     def objects(self, path: str) -> list[Object]:
         objects = []
@@ -82,11 +82,11 @@ class Sources:
 
     def inline(self, scalar: Node) -> list[Node]:
         """Parse the YAML documents embedded in a scalar, and record any parse error as a finding."""
-        return self._noted(*self.try_inline(scalar))
+        return self._record_error(*self.try_inline(scalar))
 
     def try_inline(self, scalar: Node) -> tuple[list[Node], Broken | None]:
         """Parse the YAML documents embedded in a scalar, and return them with any error for the caller to report."""
-        return self._all(str(scalar.value), scalar.place.path, scalar.place.line - (not scalar.block))
+        return self._parse_text(str(scalar.value), scalar.place.path, scalar.place.line - (not scalar.block))
 
     def kustomization(self, folder: str) -> Node | None:
         """Return a folder's kustomization with its keys in canonical case, or None."""
@@ -109,7 +109,7 @@ class Sources:
                 by_path[path] = kustomization_form.normal(content)
         return by_path
 
-    def _parsed(self, path: str) -> list[Node] | None:
+    def _parse_file(self, path: str) -> list[Node] | None:
         if self._known is not None and self._is_same(path):
             parsed = self._known.documents(path)
             if path in self._known.problems:
@@ -118,12 +118,13 @@ class Sources:
         try:
             text = self.files.text(path)
         except Unreadable as error:
-            return self._noted([], Broken(Place(path, 1), f"cannot be read ({error})"))
+            return self._record_error([], Broken(Place(path, 1), f"cannot be read ({error})"))
         if text is not None and path.endswith(JSON):
             text = text.replace("\t", " ")  # apart from tabs, JSON is valid YAML
-        return None if text is None else self._noted(*self._all(text, path, 0))
+        return None if text is None else self._record_error(*self._parse_text(text, path, 0))
 
-    def _all(self, text: str, path: str, before: int) -> tuple[list[Node], Broken | None]:
+    def _parse_text(self, text: str, path: str, before: int) -> tuple[list[Node], Broken | None]:
+        """Return the documents up to the first error, and that error. `before` lines precede the text in its file."""
         parsed: list[Node] = []
         try:
             parsed.extend(documents(text, path, before, self._budget))
@@ -135,7 +136,7 @@ class Sources:
             return parsed, Broken(Place(path, before + 1), f"is nested too deeply, at most {LEVELS} levels are read")
         return parsed, None
 
-    def _noted(self, parsed: list[Node], broken: Broken | None) -> list[Node]:
+    def _record_error(self, parsed: list[Node], broken: Broken | None) -> list[Node]:
         if broken:
             place, text, level = broken
             not_yaml = finding("not-yaml", place.path, place, f"{text}; nothing after it is verified")

@@ -67,6 +67,8 @@ class Pair:
 
 @dataclass
 class Tree:
+    """A repository at one commit or in the working directory, with all that it applies. Every rule reads one."""
+
     folder: str
     paths: list[str]
     documents: list[Node]
@@ -212,7 +214,7 @@ def load(sources: Sources, folder: str, top: str | None, remotes: set[str], helm
     documents = []
     for path in paths:
         documents += sources.documents(path) or []
-    kustomized = _kustomized(sources, paths)
+    kustomized = _kustomization_folders(sources, paths)
     tree = Tree(folder, paths, documents, sources, kustomized, charts, templates)
     restricted = not any(UNRESTRICTED in str(node.value) for node in settings_of(documents, OPTIONS))
     real = program.installed(top or folder)
@@ -262,7 +264,7 @@ def _appliers(tree: Tree, context: Context) -> Iterator[Applier]:
     are_all_known = applies_machines and not context.anywhere and not brings_appliers(tree)
     engine = Engine.FLUX if _has_only_flux(tree) else Engine.UNKNOWN
     for applier in _unreferenced(tree, context, named, roots, loose):
-        yield from _reached(replace(applier, engine=engine), are_all_known)
+        yield from _classify_unreferenced(replace(applier, engine=engine), are_all_known)
     unused = sorted(chart for chart in context.charts.folders - context.charts.used if _makes_objects(tree, chart))
     if builds := context.charts.alone(unused):
         yield Applier("charts", engine, builds, reached=not are_all_known)
@@ -305,7 +307,7 @@ def _makes_objects(tree: Tree, chart: str) -> bool:
     return all(document.text("type") != "library" for document in about)
 
 
-def _reached(applier: Applier, known: bool) -> Iterator[Applier]:
+def _classify_unreferenced(applier: Applier, known: bool) -> Iterator[Applier]:
     """Yield a folder or kustomization that nothing refers to, with `reached` set to whether it counts as deployed.
 
     `known` is true if Argo CD or Flux objects in the repository deploy the machine pools. An unreferenced folder then
@@ -336,7 +338,7 @@ def folders_above(path: str, top: str) -> Iterator[str]:
         at = os.path.dirname(at) or "."
 
 
-def _kustomized(sources: Sources, paths: list[str]) -> set[str]:
+def _kustomization_folders(sources: Sources, paths: list[str]) -> set[str]:
     named = {os.path.dirname(path) or "." for path in paths if os.path.basename(path) in FILE_NAMES}
     return {folder for folder in named if sources.kustomization(folder) is not None}
 

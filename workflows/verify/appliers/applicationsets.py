@@ -2,6 +2,8 @@
 
 If a source path contains a template value that cannot be resolved offline, every folder that could match the path is
 used.
+
+Such a value is called open: its `{{ }}` placeholder is still in the template after the known parameters are filled in.
 """
 
 import json
@@ -36,27 +38,27 @@ def applications(item: Object, context: Context) -> Iterator[Applier]:
     Some template values, and any `templatePatch`, cannot be resolved offline. If they could affect machines, they are
     reported as errors. If not, they are only listed as unread content in `context.elsewhere`.
     """
-    generated = list(_generated(item, context))
+    generated = list(_generate_applications(item, context))
     if not any(_has_judged_objects(applier) for applier, _ in generated):
         unknown: list[tuple[Place, str]] = []
         for _, open_options in generated:
-            unknown += _unknown(item, open_options)
+            unknown += _unresolved_parts(item, open_options)
         for place, text in dict.fromkeys(unknown):
-            context.elsewhere.append(Elsewhere(item, text, Node(None, place), _generate(item)))
-    return (_limited(item, open_options, applier) for applier, open_options in generated)
+            context.elsewhere.append(Elsewhere(item, text, Node(None, place), _generate_command(item)))
+    return (_report_unresolved(item, open_options, applier) for applier, open_options in generated)
 
 
 def _has_judged_objects(applier: Applier) -> bool:
     return any(item.judged for item in applier.objects)
 
 
-def _generated(item: Object, context: Context) -> Iterator[tuple[Applier, list[Options]]]:
+def _generate_applications(item: Object, context: Context) -> Iterator[tuple[Applier, list[Options]]]:
     """Yield each Application of the set, with the options that were left out because they are unresolved."""
     for number, (template, values) in enumerate(_templates_with_values(item, context)):
         filled_template = template.scalars(partial(filled, values=values))
-        for guessed_folder, variant in _opened(filled_template, context):
+        for guessed_folder, variant in _expand_open_path(filled_template, context):
             open_options = _open_options(variant)
-            manifest = _application(item, _without(variant, open_options))
+            manifest = _application(item, _without_options(variant, open_options))
             applier = application(manifest, context, guessed_folder or manifest.name)
             if OPEN.search(applier.realm):  # each set selects its own clusters
                 applier.realm = f"{applier.realm} of {item.name}"
@@ -79,31 +81,30 @@ def _templates_with_values(item: Object, context: Context) -> list[tuple[Node, V
     return pairs
 
 
-def _unknown(item: Object, open_options: list[Options]) -> Iterator[tuple[Place, str]]:
+def _unresolved_parts(item: Object, open_options: list[Options]) -> Iterator[tuple[Place, str]]:
     for keys, node in open_options:
         yield node.place, f"{keys[-1]} of its template has values that are not in this tree"
     if patch := item.root.at("spec", "templatePatch"):
         yield patch.place, "templatePatch may change what its Applications apply"
 
 
-def _generate(item: Object) -> str:
+def _generate_command(item: Object) -> str:
     return f"argocd appset generate {shell.path(item.path)}"
 
 
-def _limited(item: Object, open_options: list[Options], applier: Applier) -> Applier:
-    """Add a finding to a generated Application (`applier`) for each part of its ApplicationSet that cannot be resolved
-    offline.
+def _report_unresolved(item: Object, open_options: list[Options], applier: Applier) -> Applier:
+    """Add a finding to a generated Application for each unresolved part of its ApplicationSet, and return it.
 
-    Return the Application. It gets no findings if it has no objects that `verify` checks. The findings are the same for
-    all Applications of the set, so that they are merged in the report.
+    It gets no findings if it has no objects that `verify` checks. The findings are the same for all Applications of the
+    set, so that they are merged in the report.
     """
     if _has_judged_objects(applier):
         unread = [
-            finding("unread", item, place, f"{text}, and verify does not follow it", next=_generate(item))
-            for place, text in _unknown(item, open_options)
+            finding("unread", item, place, f"{text}, and verify does not follow it", next=_generate_command(item))
+            for place, text in _unresolved_parts(item, open_options)
         ]
         applier.builds = [replace(build, problems=[*build.problems, *unread]) for build in applier.builds]
-    applier.elsewhere = next((text for _, text in _unknown(item, open_options)), "")
+    applier.elsewhere = next((text for _, text in _unresolved_parts(item, open_options)), "")
     return applier
 
 
@@ -127,13 +128,14 @@ def _open_options(template: Node) -> list[Options]:
     return options
 
 
-def _without(template: Node, options: list[Options]) -> Node:
+def _without_options(template: Node, options: list[Options]) -> Node:
     for keys, node in options:
-        template = _with(template, keys, Node(None, node.place))
+        template = _replace_at(template, keys, Node(None, node.place))
     return template
 
 
 def _application(item: Object, template: Node) -> Object:
+    """Return the Application that Argo CD would make from a filled template, including its default finalizer."""
     here = item.root.place
     metadata = {"name": Node(item.name, here), **template.entries("metadata")}
     preserves = item.root.text("spec", "syncPolicy", "preserveResourcesOnDeletion") == "True"
@@ -147,22 +149,22 @@ def _template(template: Node, generator: Node) -> Node:
     """Return the ApplicationSet's template, merged with the generator's own template if it has one."""
     for settings in generator.entries().values():
         if override := settings.at("template"):
-            return _over(template, override)
+            return _merge(template, override)
     return template
 
 
-def _over(below: Node, above: Node) -> Node:
+def _merge(below: Node, above: Node) -> Node:
     """Merge two YAML trees. Values in `above` override those in `below`, unless they are empty.
 
     Empty values are ignored because Argo CD's own commands write them into templates.
     """
     if not isinstance(above.value, dict) or not isinstance(below.value, dict):
         return above if above.value else below
-    merged = {key: _over(below.value[key], node) if key in below.value else node for key, node in above.value.items()}
+    merged = {key: _merge(below.value[key], node) if key in below.value else node for key, node in above.value.items()}
     return Node(below.value | merged, below.place)
 
 
-def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
+def _expand_open_path(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
     """Expand an Application template whose source path has an unresolved variable into one copy for each matching
     folder.
 
@@ -174,14 +176,14 @@ def _opened(template: Node, context: Context) -> Iterator[tuple[str, Node]]:
         context.anywhere |= path.startswith("{{") and context.is_ours(template.text(*keys, "repoURL"))
         if OPEN.search(path) and (fits := context.places.matching(OPEN.sub("*", path))):
             for folder, _ in fits:
-                yield folder, _with(template, (*keys, "path"), Node(folder, template.place))
+                yield folder, _replace_at(template, (*keys, "path"), Node(folder, template.place))
             return
     yield "", template
 
 
-def _with(node: Node, keys: Keys, value: Node) -> Node:
+def _replace_at(node: Node, keys: Keys, value: Node) -> Node:
     if not keys:
         return value
     content: Any = copy(node.value)
-    content[keys[0]] = _with(content[keys[0]], keys[1:], value)
+    content[keys[0]] = _replace_at(content[keys[0]], keys[1:], value)
     return Node(content, node.place)

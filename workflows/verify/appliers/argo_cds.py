@@ -46,6 +46,8 @@ def _spot(applier: Applier, item: Object) -> Spot:
 
 @dataclass(eq=False)
 class ArgoCd:
+    """One Argo CD instance, represented by its argocd-cm ConfigMap."""
+
     by: Applier
     """The Application, Kustomization or folder that applies this Argo CD instance's argocd-cm ConfigMap."""
     config: Object
@@ -92,7 +94,7 @@ class ArgoCds:
             beside = same_namespace(instance.config.namespace, namespace)
             return instance.by.realm == applier.seat, beside, *instance.spot.nearness(spot), instance.by.reached
 
-        return [*_best(self.known, fit)]
+        return [*_best_matches(self.known, fit)]
 
     def settings(self, instance: ArgoCd | None, key: str) -> list[Node]:
         """Return every definition of the setting `key` for an instance, those in its argocd-cm first."""
@@ -129,10 +131,10 @@ class ArgoCds:
 
     def _nearest(self, path: str) -> list[ArgoCd]:
         spot = Spot([path])
-        return _best(self.known, lambda instance: instance.spot.nearness(spot))
+        return _best_matches(self.known, lambda instance: instance.spot.nearness(spot))
 
 
-def _best(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
+def _best_matches(known: list[ArgoCd], fit: Callable[[ArgoCd], tuple[int, ...]]) -> list[ArgoCd]:
     """Return the Argo CD instances for which the function `fit` gives the highest score.
 
     If several tie, return all of them.

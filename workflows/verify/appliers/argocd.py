@@ -37,7 +37,7 @@ OVERLAID = (
 """
 CHOICES = 1_000
 """The maximum number of patterns that the braces in one pattern may expand to."""
-_EITHER = re.compile(r"(\{[^{}]*\})")
+_BRACES = re.compile(r"(\{[^{}]*\})")
 
 
 def application(item: Object, context: Context, sign: str = "") -> Applier:
@@ -46,6 +46,8 @@ def application(item: Object, context: Context, sign: str = "") -> Applier:
 
     A source in another repository is not rendered. It is only recorded in `context.elsewhere`, so that `verify` can
     warn about it.
+
+    `sign` tells apart the Applications that one ApplicationSet generates.
     """
     spec = item.root.at("spec") or item.root
     builds = []
@@ -82,10 +84,11 @@ def _sources(spec: Node) -> list[Node]:
 
 
 def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | None:
+    """Render one source of an Application. Return None if it has no manifests in this repository."""
     url = source.text("repoURL")
     path = source.text("path")
     if chart := source.at("chart"):
-        context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _manifests(item), is_chart=True))
+        context.elsewhere.append(Elsewhere(item, f"chart {chart.value}", chart, _verify_command(item), is_chart=True))
         return None
     if not path:
         return None  # a `ref` source, used only for values files
@@ -94,36 +97,36 @@ def _build(item: Object, source: Node, spec: Node, context: Context) -> Build | 
         return gone
     folder = context.places.find(path) if context.is_ours(url) else None
     if folder is None:
-        context.elsewhere.append(Elsewhere(item, f"{path} of {url or 'another repository'}", at, _manifests(item)))
+        context.elsewhere.append(Elsewhere(item, f"{path} of {url or 'another repository'}", at, _verify_command(item)))
         return None
     for name in (".argocd-source.yaml", f".argocd-source-{item.name}.yaml"):
         for overrides in context.sources.documents(os.path.normpath(f"{folder}/{name}")) or []:
-            source = _over(source, overrides)
-    build = _read(item, source, spec, folder, context)
+            source = _merge_patch(source, overrides)
+    build = _render_source(item, source, spec, folder, context)
     if plugin := source.at("plugin"):
         text = f"the plugin {plugin.text('name') or 'that Argo CD finds'} may change what is in {folder}"
-        build = replace(build, problems=[*build.problems, *_unread(build, item, plugin, text)], by_plugin=True)
+        build = replace(build, problems=[*build.problems, *_unread_findings(build, item, plugin, text)], by_plugin=True)
         if not any(built.judged for built in build.objects):
-            context.elsewhere.append(Elsewhere(item, f"what a plugin makes of {path}", plugin, _manifests(item)))
+            context.elsewhere.append(Elsewhere(item, f"what a plugin makes of {path}", plugin, _verify_command(item)))
     return build
 
 
-def _over(under: Node, above: Node) -> Node:
+def _merge_patch(under: Node, above: Node) -> Node:
     """Apply a JSON merge patch, which is how .argocd-source files override the options of a source."""
     if not isinstance(above.value, dict):
         return above
     known = under.entries()
-    changed = {key: _over(known[key], node) if key in known else node for key, node in above.value.items()}
+    changed = {key: _merge_patch(known[key], node) if key in known else node for key, node in above.value.items()}
     return Node(known | changed, under.place)
 
 
-def _read(item: Object, source: Node, spec: Node, folder: str, context: Context) -> Build:
-    kind = _kind(source, folder, context)
+def _render_source(item: Object, source: Node, spec: Node, folder: str, context: Context) -> Build:
+    kind = _source_type(source, folder, context)
     if kind == "helm" and folder in context.charts.folders:
         context.charts.used.add(folder)
         return context.charts.build(folder, _release(item, source, spec, folder, context))
     if kind == "kustomize" and context.kustomized(folder):
-        return context.builder.build(folder, _overlay(source, folder, context), prints=_printed(item))
+        return context.builder.build(folder, _overlay(source, folder, context), prints=_manifests_command(item))
     build = _directory(item, source, folder, context)
     if kind == "kustomize" and any(built.judged for built in build.objects):
         text = f"{folder} has no kustomization.yaml, and these options are for one"
@@ -131,7 +134,7 @@ def _read(item: Object, source: Node, spec: Node, folder: str, context: Context)
     return build
 
 
-def _kind(source: Node, folder: str, context: Context) -> str:
+def _source_type(source: Node, folder: str, context: Context) -> str:
     """Return the type of an Application source as Argo CD detects it: "kustomize", "helm" or "directory".
 
     The source's options decide first, then the folder's content. If the folder lacks the kustomization or chart for
@@ -161,16 +164,18 @@ def _directory(item: Object, source: Node, folder: str, context: Context) -> Bui
     build = replace(context.folders[selection], problems=list(context.folders[selection].problems))
     if jsonnet := source.at("directory", "jsonnet"):
         build.partial = True
-        build.problems += _unread(build, item, jsonnet, f"what the Jsonnet files of {folder} make is not known here")
-    for path in _chosen(selection, context.jsonnet):
-        context.elsewhere.append(Elsewhere(item, f"what {path} makes", source, _manifests(item)))
+        build.problems += _unread_findings(
+            build, item, jsonnet, f"what the Jsonnet files of {folder} make is not known here"
+        )
+    for path in _selected_files(selection, context.jsonnet):
+        context.elsewhere.append(Elsewhere(item, f"what {path} makes", source, _verify_command(item)))
     if not source.at("plugin"):
         for path in sorted(build.files):
-            build.problems += _refused(path, context)
+            build.problems += _invalid_manifest_errors(path, context)
     return build
 
 
-def _refused(path: str, context: Context) -> Iterator[Finding]:
+def _invalid_manifest_errors(path: str, context: Context) -> Iterator[Finding]:
     """Yield errors for a file that looks like a manifest but is invalid.
 
     Argo CD fails on such a file. That includes a file with template syntax, because Argo CD does not render plain
@@ -186,7 +191,7 @@ def _refused(path: str, context: Context) -> Iterator[Finding]:
         yield from errors
 
 
-def _chosen(selection: tuple[str, ...], paths: list[str]) -> Iterator[str]:
+def _selected_files(selection: tuple[str, ...], paths: list[str]) -> Iterator[str]:
     folder, recurse, include, exclude = selection
     for path in below(folder, paths):
         inside = os.path.relpath(path, folder)
@@ -198,7 +203,7 @@ def _read_files(selection: tuple[str, ...], context: Context) -> Build:
     folder = selection[0]
     paths = set()
     objects = []
-    for path in _chosen(selection, context.walked(folder)):
+    for path in _selected_files(selection, context.walked(folder)):
         if SKIPPED not in str(context.sources.text(path)):
             paths.add(path)
             objects += context.sources.objects(path)
@@ -211,7 +216,7 @@ def _read_files(selection: tuple[str, ...], context: Context) -> Build:
 
 def _fits(pattern: str, path: str) -> bool:
     """Return whether the path matches an Argo CD glob, in which `*` also matches `/` and `{a,b}` matches either."""
-    parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _EITHER.split(pattern)]
+    parts = [part[1:-1].split(",") if part[:1] == "{" else [part] for part in _BRACES.split(pattern)]
     if prod(map(len, parts)) > CHOICES:
         raise TooMany(f"{CHOICES:,} choices in one pattern")
     return any(fnmatchcase(path, "".join(choice)) for choice in product(*parts))
@@ -221,7 +226,7 @@ def _release(item: Object, source: Node, spec: Node, folder: str, context: Conte
     entries = source.items("helm", "valueFiles")
     files = [(entry, _values_file(str(entry.value), folder, spec, context)) for entry in entries]
     optional = source.text("helm", "ignoreMissingValueFiles") == "True"
-    texts = context.values(item, files, _manifests(item), optional=optional)
+    texts = context.values(item, files, _verify_command(item), optional=optional)
     values = source.at("helm", "valuesObject")
     texts.append(as_text(values) if values else source.text("helm", "values"))
     settings = tuple(map(_setting, source.items("helm", "parameters")))
@@ -234,7 +239,7 @@ def _release(item: Object, source: Node, spec: Node, folder: str, context: Conte
 def _setting(parameter: Node) -> str:
     """Return a Helm parameter as `name=value`, with commas escaped as Argo CD does, except in a `{a,b}` list."""
     value = parameter.text("value")
-    if not _EITHER.fullmatch(value):
+    if not _BRACES.fullmatch(value):
         value = re.sub(r"(?<!\\),", r"\\,", value)
     return f"{parameter.text('name')}={value}"
 
@@ -251,15 +256,15 @@ def _values_file(name: str, folder: str, spec: Node, context: Context) -> str | 
     return context.places.file(path) if not ref or any(map(context.is_ours, urls)) else None
 
 
-def _manifests(item: Object) -> str:
-    return verify_what(_printed(item))
+def _verify_command(item: Object) -> str:
+    return verify_what(_manifests_command(item))
 
 
-def _printed(item: Object) -> str:
+def _manifests_command(item: Object) -> str:
     return f"argocd app manifests {shell.name(item.name, 'APPLICATION')}"
 
 
-def _unread(build: Build, item: Object, at: Node, text: str) -> list[Finding]:
+def _unread_findings(build: Build, item: Object, at: Node, text: str) -> list[Finding]:
     judged = [str(built) for built in build.objects if built.judged]
     message = f"{text} ({few(judged)}), and verify does not follow it"
-    return [finding("unread", item, at.place, message, next=_manifests(item))] if judged else []
+    return [finding("unread", item, at.place, message, next=_verify_command(item))] if judged else []

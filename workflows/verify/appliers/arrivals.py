@@ -28,6 +28,8 @@ clusters with 200 each.
 
 @dataclass(frozen=True, eq=False)
 class Arrival:
+    """One use of an Application, ApplicationSet, Kustomization or HelmRelease, as its parent applies it."""
+
     item: Object
     around: list[Object]
     """The other objects that are applied together with this Application, Kustomization or HelmRelease."""
@@ -70,11 +72,11 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
     arrivals = []
     for applier in first:
         for item in filter(is_applier, applier.objects):
-            arrivals.append(Arrival(item, applier.objects, *_begins(applier, item)))
+            arrivals.append(Arrival(item, applier.objects, *_home_and_start(applier, item)))
     reader = _Reader(context)
     roots = []
     visited: list[Arrival] = []
-    for start, descendants in _walks(arrivals, reader).items():
+    for start, descendants in _walk_from_roots(arrivals, reader).items():
         appliers = [applier for applier, _ in descendants]
         has_children = any(arrival is not start for _, arrival in descendants)
         roots.append(Root(start.item, start.home, start.start, appliers, has_children))
@@ -83,7 +85,7 @@ def named(first: list[Applier], context: Context) -> list[Applier]:
     return list(_with_sites(roots))
 
 
-def _walks(arrivals: list[Arrival], reader: "_Reader") -> dict[Arrival, list[tuple[Applier, Arrival]]]:
+def _walk_from_roots(arrivals: list[Arrival], reader: "_Reader") -> dict[Arrival, list[tuple[Applier, Arrival]]]:
     """Return each top-level arrival, with everything that it leads to."""
     nested: set[Place] = set()
     for arrival in arrivals:
@@ -107,7 +109,7 @@ def _with_sites(roots: list[Root]) -> Iterator[Applier]:
             yield replace(applier, realm=f"{site} {applier.realm}", seat=f"{site} {applier.seat}", home=home)
 
 
-def _begins(first: Applier, item: Object) -> tuple[str, str]:
+def _home_and_start(first: Applier, item: Object) -> tuple[str, str]:
     """Return two paths for a top-level Argo CD Application or Flux Kustomization.
 
     The first is the folder that holds its manifest. The second is the file or kustomization folder that a user applies

@@ -29,6 +29,8 @@ OWN = "flux-system"
 
 @dataclass
 class Context:
+    """What the readers of Argo CD and Flux objects know about the repository, and what they could not read."""
+
     sources: Sources
     paths: list[str]
     """The paths of the files that may contain manifests. Files that belong to a Helm chart are excluded."""
@@ -56,7 +58,7 @@ class Context:
     """
     _indexes: dict[int, tuple[list[Object], dict[tuple[str, ...], list[Object]]]] = field(default_factory=dict)
 
-    def _named(self, items: list[Object], entry: Node) -> list[Object]:
+    def _find_by_name(self, items: list[Object], entry: Node) -> list[Object]:
         if id(items) not in self._indexes:  # the index keeps the list, so its id is not reused
             self._indexes[id(items)] = items, grouped(((item.kind, item.name), item) for item in items)
         return self._indexes[id(items)][1].get((entry.text("kind"), entry.text("name")), [])
@@ -68,7 +70,7 @@ class Context:
         Several clusters may each have an object with that name. Prefer those in `around`, the objects applied together
         with `by`. Then prefer the one whose file is nearest to the file of `by`.
         """
-        named = self._named(around, entry) or self._named(self.known, entry)
+        named = self._find_by_name(around, entry) or self._find_by_name(self.known, entry)
         candidates = [item for item in named if item.namespace in ("", by.namespace)]
         return max(candidates, key=lambda item: _nearness(item.path, by.path), default=None)
 
@@ -83,7 +85,11 @@ class Context:
         """Return the (kind, name) of each Flux source whose content may differ from this checkout, because it pins a
         revision, follows another branch or includes other repositories.
         """
-        return {(item.kind, item.name) for item in self.known if item.group == FLUX_SOURCE and _has_others(item)}
+        return {
+            (item.kind, item.name)
+            for item in self.known
+            if item.group == FLUX_SOURCE and _may_differ_from_checkout(item)
+        }
 
     @cached_property
     def ignores(self) -> dict[tuple[str, str], str]:
@@ -135,6 +141,8 @@ class Context:
         file's path.
 
         A missing file is recorded in `self.elsewhere`, the list of content that `verify` could not read.
+
+        `next` is the command to suggest in that case. With `optional`, a file of this repository may be missing.
         """
         texts = []
         for entry, path in files:
@@ -160,26 +168,26 @@ class Context:
 
     def walked(self, folder: str) -> list[str]:
         """Return the manifests below a folder, including hidden folders, which Argo CD and Flux both read."""
-        return self.sources.manifests(self._below.get(folder, []))
+        return self.sources.manifests(self._paths_by_folder.get(folder, []))
 
     @cached_property
-    def _below(self) -> dict[str, list[str]]:
+    def _paths_by_folder(self) -> dict[str, list[str]]:
         by_folder: dict[str, list[str]] = {}
-        for path in (*self.paths, *self._hidden):
+        for path in (*self.paths, *self._hidden_paths):
             for folder in (".", *trail_of(path)[:-1]):
                 by_folder.setdefault(folder, []).append(path)
         return by_folder
 
     @cached_property
-    def _hidden(self) -> list[str]:
+    def _hidden_paths(self) -> list[str]:
         return list(self.sources.files.hidden(self.folder))
 
     @cached_property
     def jsonnet(self) -> list[str]:
-        return [path for path in (*self.files, *self._hidden) if path.endswith(JSONNET)]
+        return [path for path in (*self.files, *self._hidden_paths) if path.endswith(JSONNET)]
 
 
-def _has_others(source: Object) -> bool:
+def _may_differ_from_checkout(source: Object) -> bool:
     """Return whether a Flux source's content may differ from the checkout being verified.
 
     It may if the source pins a revision, follows a non-default branch or includes other repositories.

@@ -67,10 +67,10 @@ def _builds(item: Object, path: str, around: list[Object], context: Context) -> 
     if path_node and source not in context.pinned and (build := context.gone(item, path_node, url)):
         return [build]
     if _is_ours(item, path, context) and (folder := context.places.find(path)):
-        return [_built_from(item, folder, around, context)]
+        return [_build_folder(item, folder, around, context)]
     description = f"{path} of {' '.join(source).strip() or 'another source'}"
     at = item.root.nearest("spec", "sourceRef")[0]
-    context.elsewhere.append(Elsewhere(item, description, at, _looked_at(item, source[0], url)))
+    context.elsewhere.append(Elsewhere(item, description, at, _inspect_command(item, source[0], url)))
     return []
 
 
@@ -103,12 +103,12 @@ def _leads_here(other: Object, source: tuple[str, str], context: Context) -> boo
     )
 
 
-def _built_from(item: Object, folder: str, around: list[Object], context: Context) -> Build:
+def _build_folder(item: Object, folder: str, around: list[Object], context: Context) -> Build:
     overlay = _overlay(item)
     if "components" in overlay and item.root.text("spec", "ignoreMissingComponents") == "True":
         overlay["components"] = context.there(overlay["components"], folder)
-    content = None if context.kustomized(folder) else _generated(item, folder, context)
-    cached = context.flux_builder.build(folder, overlay or None, content, _printed(item, folder))
+    content = None if context.kustomized(folder) else _default_kustomization(item, folder, context)
+    cached = context.flux_builder.build(folder, overlay or None, content, _build_command(item, folder))
     build = replace(cached, objects=list(cached.objects), problems=list(cached.problems))
     for field in ("labels", "annotations"):
         pairs = item.root.entries("spec", "commonMetadata", field)
@@ -118,6 +118,7 @@ def _built_from(item: Object, folder: str, around: list[Object], context: Contex
 
 
 def _overlay(item: Object) -> Overlay:
+    """Return the settings that Flux writes into the folder's kustomization before it builds it."""
     overlay = {}
     for flux_key, kustomize_key in WRITTEN.items():
         if node := item.root.at("spec", flux_key):
@@ -128,7 +129,7 @@ def _overlay(item: Object) -> Overlay:
     return overlay
 
 
-def _generated(item: Object, folder: str, context: Context) -> Node:
+def _default_kustomization(item: Object, folder: str, context: Context) -> Node:
     """Return the kustomization that Flux generates for a folder that has none.
 
     It lists all YAML files. A subfolder with its own kustomization is listed as one entry, in place of its files.
@@ -153,6 +154,7 @@ def _resource_for(path: str, folder: str, context: Context) -> str:
 
 
 def _substitute(item: Object, build: Build, around: list[Object], context: Context) -> None:
+    """Apply Flux's `postBuild` variables to `build` in place, and add a problem for each that cannot be resolved."""
     sources = [
         (entry, context.referred(entry, item, around))
         for entry in item.root.items("spec", "postBuild", "substituteFrom")
@@ -173,7 +175,9 @@ def _substitute(item: Object, build: Build, around: list[Object], context: Conte
     if variables.guessed:
         text = f"{few(sorted(variables.guessed))} may come from {few(variables.unknown)}, which verify does not read"
         place = item.place("spec", "postBuild", "substituteFrom")
-        build.problems.append(warning("unread", item, place, text, next=verify_what(_printed(item, build.folder))))
+        build.problems.append(
+            warning("unread", item, place, text, next=verify_what(_build_command(item, build.folder)))
+        )
 
 
 def release(item: Object, around: list[Object], context: Context) -> Applier:
@@ -189,7 +193,7 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
     applier = Applier(f"HelmRelease {item.name}", Engine.HELM, [], item, namespace, _kubeconfig(item))
     if folder is None or folder not in context.charts.folders:
         description = f"chart {chart.text('chart') or chart.text('name')}"
-        context.elsewhere.append(Elsewhere(item, description, chart, _rendered(item), is_chart=True))
+        context.elsewhere.append(Elsewhere(item, description, chart, _verify_command(item), is_chart=True))
         return applier
     context.charts.used.add(folder)
     build = context.charts.build(folder, _release(item, namespace, chart, around, context))
@@ -204,14 +208,16 @@ def release(item: Object, around: list[Object], context: Context) -> Applier:
 def _release(item: Object, namespace: str, chart: Node, around: list[Object], context: Context) -> Release:
     """Return the Helm release with its values. Unlike in Argo CD, values files are relative to the repository root."""
     files = [(entry, context.places.file(str(entry.value))) for entry in chart.items("valuesFiles")]
-    texts = context.values(item, files, _rendered(item), optional=chart.text("ignoreMissingValuesFiles") == "True")
+    texts = context.values(
+        item, files, _verify_command(item), optional=chart.text("ignoreMissingValuesFiles") == "True"
+    )
     for entry in item.root.items("spec", "valuesFrom"):
         source = context.referred(entry, item, around)
         if entry.text("kind") == "ConfigMap" and source is not None and not entry.text("targetPath"):
             texts.append(source.root.text("data", entry.text("valuesKey") or "values.yaml"))
         else:
             description = f"values of {entry.text('kind')} {entry.text('name')}"
-            context.elsewhere.append(Elsewhere(item, description, entry, _rendered(item), is_values=True))
+            context.elsewhere.append(Elsewhere(item, description, entry, _verify_command(item), is_values=True))
     if values := item.root.at("spec", "values"):
         texts.append(as_text(values))
     target = item.root.text("spec", "targetNamespace")
@@ -219,7 +225,7 @@ def _release(item: Object, namespace: str, chart: Node, around: list[Object], co
     return Release(name, namespace, tuple(filter(None, texts)), chart, files=tuple(path for _, path in files if path))
 
 
-def _looked_at(item: Object, kind: str, url: str) -> str:
+def _inspect_command(item: Object, kind: str, url: str) -> str:
     """Return a shell command with which the user can inspect a Flux source outside this repository.
 
     For a git source, the command clones it and runs `capi-rollout verify`. For any other source, the command is `flux
@@ -231,11 +237,11 @@ def _looked_at(item: Object, kind: str, url: str) -> str:
     return f"flux --namespace {namespace} tree kustomization {shell.name(item.name, 'KUSTOMIZATION')}"
 
 
-def _printed(item: Object, folder: str) -> str:
+def _build_command(item: Object, folder: str) -> str:
     return f"flux build kustomization {shell.name(item.name, 'KUSTOMIZATION')} --path {shell.path(folder)}"
 
 
-def _rendered(item: Object) -> str:
+def _verify_command(item: Object) -> str:
     namespace = shell.name(item.namespace, "NAMESPACE")
     name = shell.name(item.name, "RELEASE")
     return verify_what(f"helm -n {namespace} get manifest {name}")

@@ -26,7 +26,11 @@ def is_ignored(file: str, root: str, ignore: str, sources: Sources) -> bool:
     """
     names = os.path.relpath(file, root).split("/")
     ignored = any(name in ALWAYS for name in names)
-    files = [(sources.text(os.path.join(root, *names[:at], ".sourceignore")), names[at:]) for at in range(len(names))]
+    # Each folder on the way to the file may have patterns, which apply to the rest of the path.
+    files = []
+    for level in range(len(names)):
+        patterns = sources.text(os.path.join(root, *names[:level], ".sourceignore"))
+        files.append((patterns, names[level:]))
     for text, below in (*files, (ignore, names)):
         # Folders are checked too: in pathspec, `/*` matches a folder but not the files in it.
         paths = ["/".join(below), *("/".join(below[:depth]) + "/" for depth in range(1, len(below)))]

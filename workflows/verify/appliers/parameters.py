@@ -31,7 +31,7 @@ def values_of(generator: Node, known: Values, context: Context) -> list[Values]:
     If the repository alone does not determine the parameters, return a single empty set.
     """
     selector = generator.at("selector")
-    parameter_sets = _generated(generator, known, context)
+    parameter_sets = _unfiltered_values(generator, known, context)
     return [values for values in parameter_sets if selector is None or not values or _selects(selector, values)]
 
 
@@ -49,27 +49,27 @@ def _selects(selector: Node, values: Values) -> bool:
     return True
 
 
-def _generated(generator: Node, known: Values, context: Context) -> list[Values]:
+def _unfiltered_values(generator: Node, known: Values, context: Context) -> list[Values]:
     """Return the parameter sets that an ApplicationSet generator produces, before its selector filters them.
 
     Inside a matrix generator, `known` holds the parameters from the previous child generator.
     """
     generator = generator.scalars(partial(filled, values=known))
     if (entries := generator.at("list")) is not None:
-        return _listed(entries, context)
+        return _list_values(entries, context)
     if (git := generator.at("git")) is not None:
         if not context.is_ours(git.text("repoURL")):
             return [{}]
         parameter_sets = _directories(git, context) if git.items("directories") else _files(git, context)
-        return [_extended(values, git) for values in parameter_sets]
+        return [_with_extra_values(values, git) for values in parameter_sets]
     if (matrix := generator.at("matrix")) is not None:
         return _product(matrix.items("generators"), context)
     if (merge := generator.at("merge")) is not None:
-        return _merged(merge, context)
+        return _merge_values(merge, context)
     return [{}]
 
 
-def _listed(entries: Node, context: Context) -> list[Values]:
+def _list_values(entries: Node, context: Context) -> list[Values]:
     """Return the parameter sets of an ApplicationSet's list generator, from `elements` and `elementsYaml`.
 
     If `elementsYaml` has an unresolved variable, such as another generator's output, return one empty set.
@@ -132,6 +132,7 @@ def _patterns(entries: list[Node]) -> tuple[list[str], list[str]]:
 
 
 def _path_values(git: Node, path: str, **more: str) -> Values:
+    """Return a git generator's `path` parameters. The key "" holds the value of a plain `{{path}}`."""
     more["basename"] = os.path.basename(path)
     more |= {f"{key}Normalized": re.sub("[^-a-z0-9.]", "-", name.lower()).strip("-.") for key, name in more.items()}
     names = {"": path, "path": path, "segments": path.split("/"), **more}
@@ -139,7 +140,7 @@ def _path_values(git: Node, path: str, **more: str) -> Values:
     return {prefix: {"path": names}} if prefix else {"path": names}
 
 
-def _extended(values: Values, generator: Node) -> Values:
+def _with_extra_values(values: Values, generator: Node) -> Values:
     extra = {key: _text(filled(node, values).value) for key, node in generator.entries("values").items()}
     return {**values, "values": extra} if extra else values
 
@@ -153,17 +154,18 @@ def _product(generators: list[Node], context: Context) -> list[Values]:
     for generator in generators:
         before, combinations = combinations, []
         for left in before:
-            combinations += [_over(right, left) for right in values_of(generator, left, context)]
+            combinations += [_deep_merge(right, left) for right in values_of(generator, left, context)]
             bounded(combinations)
     return combinations
 
 
 def bounded(applications: Sized) -> None:
+    """Raise TooMany if an ApplicationSet generates more Applications than the limit."""
     if len(applications) > MOST:
         raise TooMany(f"{MOST:,} Applications in one ApplicationSet")
 
 
-def _merged(merge: Node, context: Context) -> list[Values]:
+def _merge_values(merge: Node, context: Context) -> list[Values]:
     """Evaluate an ApplicationSet's merge generator, and return its parameter sets.
 
     Each set of the first child generator is merged with the other children's sets that have the same values for
@@ -172,27 +174,28 @@ def _merged(merge: Node, context: Context) -> list[Values]:
     keys = [str(key.value) for key in merge.items("mergeKeys")]
     first, *others = [values_of(generator, {}, context) for generator in merge.items("generators")] or [[]]
     for other in others:
-        first = [_joined(values, other, keys) for values in first]
+        first = [_merge_matching(values, other, keys) for values in first]
     return first
 
 
-def _joined(values: Values, others: list[Values], keys: list[str]) -> Values:
+def _merge_matching(values: Values, others: list[Values], keys: list[str]) -> Values:
     for other in others:
         if all(_at(other, key) == _at(values, key) for key in keys):
-            values = _over(values, other)
+            values = _deep_merge(values, other)
     return values
 
 
-def _over(below: Values, above: Values) -> Values:
+def _deep_merge(below: Values, above: Values) -> Values:
     """Merge `above` over `below` recursively."""
     merged = below | above
     for key, value in above.items():
         if isinstance(value, dict) and isinstance(below.get(key), dict):
-            merged[key] = _over(below[key], value)
+            merged[key] = _deep_merge(below[key], value)
     return merged
 
 
 def filled(node: Node, values: Values) -> Node:
+    """Replace the `{{ }}` placeholders in a scalar with their values. Unknown placeholders stay as they are."""
     if not isinstance(node.value, str) or "{{" not in node.value:
         return node
     text = _INDEXED.sub(lambda match: _value(match, values, f"{match[1]}[{match[2]}]"), node.value)

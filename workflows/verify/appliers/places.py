@@ -1,4 +1,8 @@
-"""Map repository paths to the verified folder, which may be at, above or below the repository root."""
+"""Map repository paths to the verified folder, which may be at, above or below the repository root.
+
+An Application names `clusters/prod` relative to the repository root, while the user may run `verify` in `clusters`, or
+in a copy without `.git`. So several candidate roots are tried in turn.
+"""
 
 import os
 import re
@@ -23,23 +27,23 @@ class Places:
         self._top = top
         self._roots = [top, *above] if top else above
         self.remotes = {address(url) for url in remotes}
-        self._at: dict[str, str] = {}
+        self._by_real_path: dict[str, str] = {}
         """The path of each non-empty folder being verified, as the caller wrote it, keyed by the folder's real path."""
         for parent in {os.path.dirname(path) or "." for path in paths}:
-            while (real := self._place(parent)) not in self._at:
-                self._at[real] = parent
+            while (real := self._real_path(parent)) not in self._by_real_path:
+                self._by_real_path[real] = parent
                 parent = parent if parent == self._folder else os.path.dirname(parent) or "."
 
-    def _place(self, path: str) -> str:
+    def _real_path(self, path: str) -> str:
         return os.path.normpath(f"{self._real}/{os.path.relpath(path, self._folder)}")
 
     def find(self, path: str) -> str | None:
         """Return the local folder for a repository path, or None."""
         for root in self._roots:
             at = os.path.normpath(f"{root}/{path}")
-            if folder := self._at.get(at) or self._at.get(os.path.realpath(at)):
+            if folder := self._by_real_path.get(at) or self._by_real_path.get(os.path.realpath(at)):
                 return folder
-        ends = [at for real, at in self._at.items() if real.endswith(f"/{os.path.normpath(path)}")]
+        ends = [at for real, at in self._by_real_path.items() if real.endswith(f"/{os.path.normpath(path)}")]
         return ends[0] if len(ends) == 1 else None
 
     def file(self, path: str) -> str | None:
@@ -57,14 +61,14 @@ class Places:
     def matching(self, pattern: str) -> list[tuple[str, str]]:
         """Return (repository path, local folder) for each folder that matches the pattern."""
         for root in self._roots:
-            folders = [(os.path.relpath(real, root), folder) for real, folder in self._at.items()]
+            folders = [(os.path.relpath(real, root), folder) for real, folder in self._by_real_path.items()]
             if matches := sorted((path, folder) for path, folder in folders if fits(path, pattern)):
                 return matches
         return []
 
     def path_of(self, file: str, pattern: str) -> str | None:
         """Return the file's repository path if it matches the pattern, else None. As in git, `*` also matches `/`."""
-        paths = (os.path.relpath(self._place(file), root) for root in self._roots)
+        paths = (os.path.relpath(self._real_path(file), root) for root in self._roots)
         return next((path for path in paths if fnmatchcase(path, os.path.normpath(pattern))), None)
 
 

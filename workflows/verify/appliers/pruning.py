@@ -15,6 +15,8 @@ PRUNES = {"Application": (*_AUTOMATED, "prune"), "Kustomization": ("spec", "prun
 
 
 class Fate(Enum):
+    """What happens to a live object after its manifest is no longer applied."""
+
     KEPT = auto()
     ON_REQUEST = auto()
     """Argo CD deletes the object when a person syncs with pruning, or confirms the deletion."""

@@ -35,6 +35,8 @@ file.
 
 @dataclass(frozen=True, eq=False)
 class Root:
+    """A top-level Application or Kustomization, which a user applies by hand."""
+
     item: Object
     home: str
     """The folder of this top-level Argo CD Application or Flux Kustomization."""
@@ -58,18 +60,18 @@ def sites(roots: list[Root]) -> dict[Root, str]:
 
     The identifier is "" if the clusters cannot be distinguished.
     """
-    several = _are_several(roots)
+    several = _span_several_clusters(roots)
     groups: dict[str, dict[str, list[Root]]] = {}
     for root in roots:
         groups.setdefault(root.home if several else "", {}).setdefault(root.start, []).append(root)
     site_of: dict[Root, str] = {}
     for home, starts in groups.items():
-        for start, sign in _signs(home, starts).items():
+        for start, sign in _cluster_ids(home, starts).items():
             site_of |= dict.fromkeys(starts[start], sign)
     return site_of
 
 
-def _are_several(roots: list[Root]) -> bool:
+def _span_several_clusters(roots: list[Root]) -> bool:
     """Return whether the top-level Applications or Kustomizations belong to more than one management cluster.
 
     That is assumed if two of them have the same name, or if more than one folder holds an app-of-apps (one that deploys
@@ -79,7 +81,7 @@ def _are_several(roots: list[Root]) -> bool:
     return len(keys) < len(roots) or len({root.home for root in roots if root.brings}) > 1
 
 
-def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
+def _cluster_ids(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
     """Map each manually applied file or kustomization in the folder `home` to an ID of its guessed management cluster.
 
     The repository does not name these clusters. The first one's ID is the folder's name, so it stays the same when a
@@ -87,7 +89,7 @@ def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
     """
     if len(starts) == 1:
         return dict.fromkeys(starts, home)
-    brought = {start: dict(_brought(roots)) for start, roots in sorted(starts.items())}
+    brought = {start: dict(_definitions(roots)) for start, roots in sorted(starts.items())}
     if not _contradict(list(brought.values())):
         return dict.fromkeys(starts, home)
     clusters: dict[str, set[tuple[str, Key]]] = {home: set()}
@@ -98,7 +100,7 @@ def _signs(home: str, starts: dict[str, list[Root]]) -> dict[str, str]:
     return signs
 
 
-def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
+def _definitions(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
     for root in roots:
         yield ("", root.item.key), root.start
         for applier in root.appliers:
@@ -106,7 +108,7 @@ def _brought(roots: list[Root]) -> Iterator[tuple[tuple[str, Key], str]]:
                 continue
             for build in applier.builds:
                 for item in build.objects:
-                    if item.judged or _is_there_once(item.key):
+                    if item.judged or _is_singleton(item.key):
                         source = build.folder if build.folders else item.path
                         yield (applier.realm, applier.key(item)), source
 
@@ -119,13 +121,13 @@ def _contradict(brought: list[Brought]) -> bool:
     """
     seen: Brought = {}
     for definitions in brought:
-        once = {key: place for key, place in definitions.items() if _is_there_once(key[1])}
+        once = {key: place for key, place in definitions.items() if _is_singleton(key[1])}
         if any(seen.get(key, place) != place for key, place in once.items()):
             return True
         seen |= once
     return False
 
 
-def _is_there_once(key: Key) -> bool:
+def _is_singleton(key: Key) -> bool:
     group, kind, _, name = key
     return (group, kind) in ONCE and (kind != "ConfigMap" or name == SETTINGS)

@@ -19,7 +19,7 @@ NESTED = 5
 """The maximum depth to which variables may be nested in default values, as in `${A:=${B:=x}}`."""
 _DOLLAR, _OPEN = "\0", "\1"
 """Placeholders during substitution for a literal `$` and for the `$` of an unresolved variable."""
-_OFF = "kustomize.toolkit.fluxcd.io/substitute"
+_OPT_OUT_KEY = "kustomize.toolkit.fluxcd.io/substitute"
 
 Source = tuple[Node, Object | None]
 """A Flux `substituteFrom` entry, and the ConfigMap or Secret that it names (None if that is not in the repository)."""
@@ -48,26 +48,27 @@ class Variables:
             if source is None or source.kind != "ConfigMap":
                 self.unknown.append(f"{entry.text('kind')} {entry.text('name')}")
             else:
-                self._take(source.root.entries("data"))
-        self._take(kustomization.entries("spec", "postBuild", "substitute"))
+                self._add_values(source.root.entries("data"))
+        self._add_values(kustomization.entries("spec", "postBuild", "substitute"))
 
-    def _take(self, pairs: dict[str, Node]) -> None:
+    def _add_values(self, pairs: dict[str, Node]) -> None:
         self.values |= {key: _text(node).replace("\n", "") for key, node in pairs.items()}
 
     def put_into(self, item: Object) -> Object:
-        marks = [item.root.text("metadata", which, _OFF) for which in ("labels", "annotations")]
+        """Return the object with its variables substituted, and record those that are invalid, unset or unknown."""
+        marks = [item.root.text("metadata", which, _OPT_OUT_KEY) for which in ("labels", "annotations")]
         if "disabled" in marks or not (self.values or self.unknown):  # Flux skips this without variables
             return item
         before = set(self.guessed)
         self._has_unresolved = False
-        filled = Object(item.root.scalars(self._filled), item.names)
+        filled = Object(item.root.scalars(self._substitute_scalar), item.names)
         if not item.judged:
             self.guessed = before
         if self._has_unresolved:
             self.unresolved.add(filled.key)
         return filled
 
-    def _filled(self, node: Node) -> Node:
+    def _substitute_scalar(self, node: Node) -> Node:
         """Substitute the variables in a scalar.
 
         Flux reparses the YAML afterwards, so a quoted number becomes a number.
@@ -96,7 +97,7 @@ class Variables:
         value = self.values.get(name, "")
         if case:
             return _with_case(value, case)
-        return _changed(value, function, argument) if function else value or default or ""
+        return _apply_function(value, function, argument) if function else value or default or ""
 
 
 def _with_case(value: str, case: str) -> str:
@@ -104,10 +105,11 @@ def _with_case(value: str, case: str) -> str:
     return (value[:end].upper() if case[0] == "^" else value[:end].lower()) + value[end:]
 
 
-def _changed(value: str, function: str, argument: str) -> str:
+def _apply_function(value: str, function: str, argument: str) -> str:
+    """Apply a shell-style string function: `:` slices, `/` replaces, `#` strips a prefix and `%` a suffix."""
     if function == ":":
         start, _, length = argument.partition(":")
-        return _part(value, start, length)
+        return _substring(value, start, length)
     if function[0] == "/":
         old, _, new = argument.partition("/")
         return value.replace(old, new) if function == "//" else value.replace(old, new, 1)
@@ -119,7 +121,7 @@ def _changed(value: str, function: str, argument: str) -> str:
     return next((value[:-end] for end in ends if fnmatchcase(value[-end:], argument)), value)
 
 
-def _part(value: str, start: str, length: str) -> str:
+def _substring(value: str, start: str, length: str) -> str:
     if not start.isdecimal() or not (length or start).isdecimal():
         return value
     rest = value[int(start) :]

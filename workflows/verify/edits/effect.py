@@ -1,4 +1,9 @@
-"""Decide from two manifests of a pool whether its controller replaces the machines."""
+"""Decide from two manifests of a pool whether its controller replaces the machines.
+
+Not every edit starts a rollout. A controller compares only certain fields with its machines, such as the version and
+the template references, and it first normalizes them. Each edit that matters becomes a `Consequence`. Throughout this
+module, `item` is the new manifest, and `item.adapter` is set only for a supported control plane.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -41,11 +46,16 @@ def consequences(item: Object, old: Object) -> list[Consequence]:
     """Return what the edit of a MachineDeployment or a supported control plane does to its machines."""
     if item.is_empty or old.is_empty:
         return []
-    effects = [*_of_fields(item, old), *_of_the_date(item, old), *of_a_release(item, old), *_of_remediation(item, old)]
+    effects = [
+        *_field_effects(item, old),
+        *_rollout_after_effects(item, old),
+        *of_a_release(item, old),
+        *_remediation_effects(item, old),
+    ]
     if item.adapter and item.kind in KUBEADM_CONFIG:
-        effects += [*_of_kubeadm(item, old, item.adapter.config_path), *_of_certificates(item, old)]
+        effects += [*_kubeadm_effects(item, old, item.adapter.config_path), *_certificate_effects(item, old)]
     elif item.adapter:
-        effects += _of_talos(item, old, item.adapter)
+        effects += _talos_effects(item, old, item.adapter)
     return list(dict.fromkeys(effects))
 
 
@@ -63,15 +73,15 @@ def _version_path(pool: Object) -> tuple[str, ...]:
     return pool.adapter.version_path if pool.adapter else (*_TEMPLATE, "version")
 
 
-def _of_fields(item: Object, old: Object) -> Iterator[Consequence]:
-    for (path, value), (_, old_value) in zip(_compared(item), _compared(old), strict=True):
+def _field_effects(item: Object, old: Object) -> Iterator[Consequence]:
+    for (path, value), (_, old_value) in zip(_compared_fields(item), _compared_fields(old), strict=True):
         if value != old_value:
             yield Consequence(
                 Effect.REPLACES, path, f"{field_name(path)} {old_value or 'absent'} → {value or 'absent'}"
             )
 
 
-def _compared(pool: Object) -> Iterator[tuple[Path, str]]:
+def _compared_fields(pool: Object) -> Iterator[tuple[Path, str]]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
     yield _version_path(pool), version_of(pool)
     references = [(*_TEMPLATE, "bootstrap", "configRef"), (*_TEMPLATE, "infrastructureRef")]
@@ -92,7 +102,7 @@ def _compared(pool: Object) -> Iterator[tuple[Path, str]]:
         yield domain, pool.root.text(*domain)
 
 
-def _of_the_date(item: Object, old: Object) -> Iterator[Consequence]:
+def _rollout_after_effects(item: Object, old: Object) -> Iterator[Consequence]:
     path = _date_path(item)
     value = item.root.text(*path)
     old_value = old.root.text(*_date_path(old))
@@ -132,14 +142,14 @@ def _on_delete(pool: Object) -> Path:
     return path if pool.root.text(*path) == "OnDelete" else ()
 
 
-def _of_remediation(item: Object, old: Object) -> Iterator[Consequence]:
+def _remediation_effects(item: Object, old: Object) -> Iterator[Consequence]:
     path = ("spec", "machineTemplate" if item.adapter else "template", "metadata", "annotations", REMEDIATE_MACHINE)
     if item.root.at(*path) and not old.root.at(*path):
         text = f"{REMEDIATE_MACHINE} reaches every machine: a MachineHealthCheck then has them all replaced"
         yield Consequence(Effect.MAY_REPLACE, path, text)
 
 
-def _of_certificates(item: Object, old: Object) -> Iterator[Consequence]:
+def _certificate_effects(item: Object, old: Object) -> Iterator[Consequence]:
     path, days = expiry_days(item)
     _, old_days = expiry_days(old)
     is_lowered = type(days) is int and type(old_days) is int and days < old_days
@@ -154,8 +164,12 @@ def expiry_days(pool: Object) -> tuple[Path, Any]:
     return path, at(pool.plain, *path)
 
 
-def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
-    """The first machine ran `kubeadm init` and the others joined, so different parts count for them."""
+def _kubeadm_effects(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
+    """Yield the effects of an edited kubeadm configuration, which is at the path `root`.
+
+    The first machine ran `kubeadm init`, so it is compared by `initConfiguration`. The other machines joined, and are
+    compared by `joinConfiguration`.
+    """
     config = kubeadm_config(item, old)
     old_config = kubeadm_config(old)
     version = version_of(item)
@@ -165,21 +179,21 @@ def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
         actual = kubeadm.of_a_machine(machine_config, version, first=first)
         return list(differing(wanted, actual, root))
 
-    of_joined = differences(old_config, first=False)
-    of_first = differences(old_config, first=True)
+    join_differences = differences(old_config, first=False)
+    init_differences = differences(old_config, first=True)
     # The first machine also stays if its init settings equal the new join settings.
-    first_goes = bool(of_first and differences(kubeadm.as_if_joined(old_config, config), first=False))
-    if of_joined:
-        spared = "" if first_goes else " (not the machine that ran kubeadm init, if it still exists)"
-        for path in of_joined:
+    replaces_first = bool(init_differences and differences(kubeadm.as_if_joined(old_config, config), first=False))
+    if join_differences:
+        spared = "" if replaces_first else " (not the machine that ran kubeadm init, if it still exists)"
+        for path in join_differences:
             fields = [(*root, *field) for field in kubeadm.by_name(config, old_config, path[len(root) :])]
             for field in fields:
                 yield Consequence(Effect.REPLACES, field, field_name(field) + spared)
             if not fields:
                 text = f"{kubeadm.about_the_order(path[1:], old.version)}, to keep the machines"
                 yield Consequence(Effect.REPLACES, kubeadm.arguments_at(path), text)
-    elif first_goes:
-        path = of_first[0]
+    elif replaces_first:
+        path = init_differences[0]
         text = f"{field_name(path)} has changed: the machine that ran kubeadm init is replaced if it still exists"
         yield Consequence(Effect.MAY_REPLACE, path, text)
     else:
@@ -188,7 +202,7 @@ def _of_kubeadm(item: Object, old: Object, root: Path) -> Iterator[Consequence]:
             yield Consequence(Effect.NOT_APPLIED, path, field_name(path))
 
 
-def _of_talos(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
+def _talos_effects(item: Object, old: Object, adapter: Adapter) -> Iterator[Consequence]:
     for effect, root in (
         (Effect.REPLACES, adapter.config_path),
         (Effect.NOT_APPLIED, (*adapter.config_path[:-1], "init")),

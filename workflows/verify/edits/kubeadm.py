@@ -1,5 +1,9 @@
 """The forms in which Cluster API stores and compares a KubeadmConfigSpec.
 
+Two manifests can differ in their text and still be equal to the controller, which then replaces no machine. The API
+server converts v1beta1 to v1beta2, where `extraArgs` is a sorted list instead of a map. The Go types drop most empty
+values, and the control plane ignores some fields. The functions here repeat those steps on plain data.
+
 Sources: PrepareKubeadmConfigsForDiff, ComputeDesiredKubeadmConfig and the conversion webhook in Cluster API 1.14.
 """
 
@@ -37,7 +41,7 @@ ARGUMENTS = ("extraArgs", "kubeletExtraArgs")
 
 def from_v1beta1(config: Any, stored: Any) -> Any:
     """Return the configuration in v1beta2. `stored` is what it replaces, whose timeouts the conversion restores."""
-    converted = _converted(config)
+    converted = _convert_fields(config)
     for part in (INIT, JOIN):
         converted = put(converted, (part, "timeouts"), at(stored, part, "timeouts"))
     health = seconds(at(config, *_HEALTH_IN_V1BETA1))
@@ -53,9 +57,9 @@ def from_v1beta1(config: Any, stored: Any) -> Any:
     return converted
 
 
-def _converted(value: Any, name: str = "") -> Any:
+def _convert_fields(value: Any, name: str = "") -> Any:
     if isinstance(value, list):
-        return [_converted(item) for item in value]
+        return [_convert_fields(item) for item in value]
     if not isinstance(value, dict):
         return value
     if name in ARGUMENTS:
@@ -63,7 +67,7 @@ def _converted(value: Any, name: str = "") -> Any:
     fields = {}
     for key, child in value.items():
         if child or key not in _FALSE_IS_ABSENT:
-            fields[key] = _converted(child, key)
+            fields[key] = _convert_fields(child, key)
     if "ttl" in fields:
         fields["ttlSeconds"] = seconds(fields.pop("ttl"))
     return fields
@@ -121,6 +125,7 @@ def by_name(new: Any, old: Any, path: Path) -> list[Path]:
 
 
 def arguments_at(path: Path) -> Path:
+    """Return the part of `path` up to a list of arguments such as `extraArgs`. Empty if it is in no such list."""
     return next((path[: number + 1] for number, key in enumerate(path) if key in ARGUMENTS), ())
 
 
@@ -130,7 +135,10 @@ def about_the_order(path: Path, old_version: str) -> str:
 
 
 def as_if_joined(config: Any, wanted: Any) -> Any:
-    """Return the first machine's configuration as that of a later one. The machine also stays if that is `wanted`."""
+    """Return the first machine's configuration with its init settings rewritten as join settings.
+
+    Cluster API keeps that machine if the result matches the desired configuration, `wanted`.
+    """
     join = {key: at(config, INIT, key) for key in ("timeouts", "patches", "skipPhases", "nodeRegistration")}
     join["controlPlane"] = {"localAPIEndpoint": at(config, INIT, "localAPIEndpoint")}
     return put(config, (JOIN,), join | {"caCertPath": at(wanted, JOIN, "caCertPath")})

@@ -98,29 +98,34 @@ def objections(kind: str, version: str, spec: Any) -> Iterator[Objection]:
 
 
 def _objections(schema: Schema, others: list[Schema], value: Any, path: Path) -> Iterator[Objection]:
-    """`others` are the schemas of the same path in the kind's other API versions."""
+    """Yield each way in which the value at `path` violates its schema.
+
+    `others` are the schemas of the same path in the kind's other API versions.
+    """
     if not schema or is_open(value):
         return
     if problem := _wrong_type(schema, value) or _wrong_size(schema, value) or _wrong_value(schema, value):
         yield Objection(path, problem)
     elif isinstance(value, list):
         for number, child in enumerate(value):
-            yield from _objections(schema.get("items", {}), _below(others, "items"), child, (*path, number))
+            yield from _objections(schema.get("items", {}), _subschemas(others, "items"), child, (*path, number))
     elif isinstance(value, dict):
-        yield from _of_mapping(schema, others, value, path)
+        yield from _mapping_objections(schema, others, value, path)
 
 
-def _of_mapping(schema: Schema, others: list[Schema], mapping: dict[str, Any], path: Path) -> Iterator[Objection]:
+def _mapping_objections(
+    schema: Schema, others: list[Schema], mapping: dict[str, Any], path: Path
+) -> Iterator[Objection]:
     for key in schema.get("required", ()):
         if key not in mapping:
             yield Objection((*path, key), "is required")
     fields = schema.get("properties", {})
     for key, value in mapping.items():
         if fields and key not in fields:  # a mapping without declared fields takes any key
-            yield _unknown(fields, others, (*path, key))
+            yield _unknown_field(fields, others, (*path, key))
         elif value is not None:
             field = fields.get(key) or schema.get("additionalProperties", {})
-            yield from _objections(field, _below(others, "properties", key), value, (*path, key))
+            yield from _objections(field, _subschemas(others, "properties", key), value, (*path, key))
 
 
 def nulls(schema: Schema, value: Any, path: Path) -> Iterator[Objection]:
@@ -134,15 +139,19 @@ def nulls(schema: Schema, value: Any, path: Path) -> Iterator[Objection]:
             yield from nulls(field, child, (*path, key))
 
 
-def _below(schemas: list[Schema], *path: str) -> list[Schema]:
+def _subschemas(schemas: list[Schema], *path: str) -> list[Schema]:
     children = [entries(schema, *path) for schema in schemas]
     return [child for child in children if child]
 
 
-def _unknown(fields: dict[str, Schema], others: list[Schema], path: Path) -> Objection:
-    """A field that this release does not know may be one of a later release, unless it is known from elsewhere."""
+def _unknown_field(fields: dict[str, Schema], others: list[Schema], path: Path) -> Objection:
+    """Return the objection to a field that the schema lacks.
+
+    It is certain if the field is misplaced, misspelt or from another API version. Any other field may have been added
+    by a newer release of the provider.
+    """
     name = str(path[-1])
-    if _below(others, "properties", name):
+    if _subschemas(others, "properties", name):
         return Objection(path, "belongs to another API version")
     for parent, field in fields.items():
         if name in field.get("properties", ()):

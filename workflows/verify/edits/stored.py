@@ -1,4 +1,8 @@
-"""A manifest's spec as the API server stores it: after the mutating webhook, the defaults and the conversion."""
+"""A manifest's spec as the API server stores it: after the mutating webhook, the defaults and the conversion.
+
+Controllers compare stored specs, not manifests. For example, a webhook turns `version: 1.33.1` into `v1.33.1`, so
+adding the `v` in git changes nothing. Both versions of a manifest are brought into this form before they are compared.
+"""
 
 import json
 from typing import Any

@@ -1,4 +1,9 @@
-"""What the validating webhooks of Cluster API 1.14 and of the Talos providers reject, beyond the schemas."""
+"""What the validating webhooks of Cluster API 1.14 and of the Talos providers reject, beyond the schemas.
+
+A rejected manifest is never applied, so its commit blocks the sync instead of starting a rollout. Each `_check_`
+function repeats some of the webhooks' rules offline, and yields an `Objection` for each violation. A value that is
+filled in later, such as `${VERSION}`, is called open, and its form is not checked.
+"""
 
 import re
 from collections.abc import Iterator
@@ -57,54 +62,56 @@ _LABELS = ("spec", "template", "metadata", "labels")
 
 
 def objections(item: Object, old: Object | None) -> list[Objection]:
-    """Return why the API server rejects `item` when it is applied over `old`, without what was so before."""
+    """Return why the API server rejects `item` when it is applied over `old`. Problems that `old` had are omitted."""
     if not is_of_cluster_api(item) or not (schema.schema_of(item.kind, item.version) or item.is_machine_template):
         return []
     if old and old.plain == item.plain:
         return []
-    earlier = set(_of_object(old)) if old else set()
-    reasons = [objection for objection in _of_object(item, old) if objection not in earlier]
+    earlier = set(_check_object(old)) if old else set()
+    reasons = [objection for objection in _check_object(item, old) if objection not in earlier]
     if old and item.kind == "KubeadmControlPlane":
-        reasons += _of_kubeadm_update(item, old)
+        reasons += _check_kubeadm_update(item, old)
     elif old and item.kind == "MachineDeployment":
-        reasons += _of_dropped_labels(item, old)
+        reasons += _check_dropped_labels(item, old)
     return reasons
 
 
-def _of_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
+def _check_object(item: Object, old: Object | None = None) -> Iterator[Objection]:
     spec = admitted(item)
     if item.is_machine_template:  # of a provider's schema, only Cluster API's own part is known
         if item.version == "v1beta2" and at(spec, "template", "metadata") == {}:
             yield Objection(("spec", "template", "metadata"), "must not be empty; leave it out", is_certain=False)
         return
     yield from schema.objections(item.kind, item.version, spec)
-    yield from _of_strings(spec, ("spec",))
-    yield from _of_labels(spec)
-    if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops them
+    yield from _check_strings(spec, ("spec",))
+    yield from _check_labels(spec)
+    if item.kind != "MachineDeployment":  # its webhook rewrites the object, which drops null fields
         yield from schema.nulls(schema.schema_of(item.kind, item.version), at(item.plain, "spec"), ("spec",))
     if item.kind in KUBEADM_CONFIG:
-        yield from _of_kubeadm(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
+        yield from _check_kubeadm(item, kubeadm_config(item, old), ("spec", *KUBEADM_CONFIG[item.kind]))
     if item.kind == "KubeadmControlPlane":
-        yield from _of_kubeadm_control_plane(item)
+        yield from _check_kubeadm_control_plane(item)
     elif item.kind == "MachineDeployment":
-        yield from _of_machine_deployment(item)
+        yield from _check_machine_deployment(item)
     elif item.kind == "TalosControlPlane":
-        yield from _of_talos_control_plane(spec)
-    yield from _of_taints(spec)
+        yield from _check_talos_control_plane(spec)
+    yield from _check_taints(spec)
 
 
-def _of_taints(spec: Any) -> Iterator[Objection]:
+def _check_taints(spec: Any) -> Iterator[Objection]:
     for parent in (("machineTemplate",), ("template", "spec"), ("template", "spec", "machineTemplate")):
         for path in ((*parent, "taints"), (*parent, "spec", "taints")):
             if at(spec, *path):
-                yield _gated(("spec", *path), "MachineTaintPropagation, which is off by default before 1.15")
+                yield _needs_feature_gate(
+                    ("spec", *path), "MachineTaintPropagation, which is off by default before 1.15"
+                )
 
 
-def _gated(path: Path, gate: str) -> Objection:
+def _needs_feature_gate(path: Path, gate: str) -> Objection:
     return Objection(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
 
 
-def _of_strings(value: Any, path: Path) -> Iterator[Objection]:
+def _check_strings(value: Any, path: Path) -> Iterator[Objection]:
     if isinstance(value, str) and not is_open(value):
         written = ".".join(map(str, path))
         for field, (pattern, problem) in _FORMS.items():
@@ -113,10 +120,10 @@ def _of_strings(value: Any, path: Path) -> Iterator[Objection]:
     elif path[-1] not in (*kubeadm.ARGUMENTS, "metadata", "value"):  # their keys are the user's
         children: list[tuple[str | int, Any]] = [*entries(value).items(), *enumerate(items(value))]
         for key, child in children:
-            yield from _of_strings(child, (*path, key))
+            yield from _check_strings(child, (*path, key))
 
 
-def _of_labels(spec: Any) -> Iterator[Objection]:
+def _check_labels(spec: Any) -> Iterator[Objection]:
     for path in (("template", "metadata", "labels"), ("machineTemplate", "metadata", "labels")):
         for key, value in entries(spec, *path).items():
             texts = ((key, _KEY), (value if isinstance(value, str) else "", f"({_NAME})?"))
@@ -124,12 +131,12 @@ def _of_labels(spec: Any) -> Iterator[Objection]:
                 yield Objection(("spec", *path, key), "is not a valid label")
 
 
-def _of_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
-    yield from _of_alternatives(config, root)
-    yield from _of_duplicates(config, root)
-    yield from _of_partitions(item, config, root)
+def _check_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
+    yield from _check_alternatives(config, root)
+    yield from _check_duplicates(config, root)
+    yield from _check_partitions(item, config, root)
     if at(config, "format") == "ignition":
-        yield _gated((*root, "format"), "KubeadmBootstrapFormatIgnition")
+        yield _needs_feature_gate((*root, "format"), "KubeadmBootstrapFormatIgnition")
     elif at(kubeadm.typed(config), "ignition"):
         yield Objection((*root, "ignition"), "needs format: ignition")
     if item.kind == "KubeadmConfigTemplate":  # the remaining rules are those of a control plane
@@ -144,14 +151,14 @@ def _of_kubeadm(item: Object, config: Any, root: Path) -> Iterator[Objection]:
         yield Objection((*root, CLUSTER, "certificateValidityPeriodDays"), "must not exceed that of the CA")
 
 
-def _of_duplicates(config: Any, root: Path) -> Iterator[Objection]:
+def _check_duplicates(config: Any, root: Path) -> Iterator[Objection]:
     for path, key in _UNIQUE_KEYS.items():
         values = [str(at(entry, key)) for entry in items(config, *path)]
         if len(set(values)) < len(values):
             yield Objection((*root, *path), f"has two items with the same {key}")
 
 
-def _of_partitions(item: Object, config: Any, root: Path) -> Iterator[Objection]:
+def _check_partitions(item: Object, config: Any, root: Path) -> Iterator[Objection]:
     partitions = items(config, "diskSetup", "partitions")
     if item.version == "v1beta2":
         for number, partition in enumerate(partitions):
@@ -163,7 +170,7 @@ def _of_partitions(item: Object, config: Any, root: Path) -> Iterator[Objection]
             yield Objection((*root, "diskSetup", "partitions", number, "diskLayout"), "must not exceed 100% in sum")
 
 
-def _of_alternatives(config: Any, root: Path) -> Iterator[Objection]:
+def _check_alternatives(config: Any, root: Path) -> Iterator[Objection]:
     def each_of(*path: str) -> list[Path]:
         return [(*path, number) for number in range(len(items(config, *path)))]
 
@@ -179,7 +186,7 @@ def _of_alternatives(config: Any, root: Path) -> Iterator[Objection]:
                 yield Objection((*root, *path), f"must not have both {field} and {alternative}")
 
 
-def _of_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
+def _check_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
     assert item.adapter
     config = kubeadm_config(item)
     replicas = at(item.plain, "spec", "replicas")
@@ -202,7 +209,7 @@ def _of_kubeadm_control_plane(item: Object) -> Iterator[Objection]:
                 yield Objection((*path, key), "is missing or incomplete")
 
 
-def _of_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
+def _check_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
     root = ("spec", "kubeadmConfigSpec")
     config = kubeadm.without_empty(kubeadm_config(item, old))
     old_config = kubeadm.without_empty(kubeadm_config(old))
@@ -220,10 +227,10 @@ def _of_kubeadm_update(item: Object, old: Object) -> Iterator[Objection]:
     if bool(at(config, CLUSTER, "etcd", "external")) != bool(at(old_config, CLUSTER, "etcd", "external")):
         yield Objection((*root, CLUSTER, "etcd"), "must not change between local and external", rule="immutable")
     if not item.annotation("controlplane.cluster.x-k8s.io/skip-coredns"):
-        yield from _of_coredns_update(config, old_config, root)
+        yield from _check_coredns_update(config, old_config, root)
 
 
-def _of_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[Objection]:
+def _check_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[Objection]:
     path = (CLUSTER, "dns", "imageTag")
     version = numbers(str(at(config, *path) or ""))
     old_version = numbers(str(at(old_config, *path) or ""))
@@ -235,7 +242,7 @@ def _of_coredns_update(config: Any, old_config: Any, root: Path) -> Iterator[Obj
         yield Objection((*root, *path), "may be too new for the provider to migrate", is_certain=False)
 
 
-def _of_machine_deployment(item: Object) -> Iterator[Objection]:
+def _check_machine_deployment(item: Object) -> Iterator[Objection]:
     template = ("spec", "template", "spec")
     if item.root.text("spec", "clusterName") != item.root.text(*template, "clusterName"):
         yield Objection((*template, "clusterName"), "must equal spec.clusterName")
@@ -247,10 +254,10 @@ def _of_machine_deployment(item: Object) -> Iterator[Objection]:
     update = (*deployment_strategy_path(item.version), "rollingUpdate")
     if at(item.plain, *update, "maxSurge") == 0 and not at(item.plain, *update, "maxUnavailable"):
         yield Objection(update, "must not have both maxSurge and maxUnavailable at 0, the latter's default")
-    yield from _of_selector(item)
+    yield from _check_selector(item)
 
 
-def _of_selector(item: Object) -> Iterator[Objection]:
+def _check_selector(item: Object) -> Iterator[Objection]:
     spec = admitted(item)
     # The webhook adds the labels that name the MachineDeployment and its cluster.
     labels = entries(spec, "template", "metadata", "labels") | {DEPLOYMENT_LABEL: item.name}
@@ -270,14 +277,17 @@ def _of_selector(item: Object) -> Iterator[Objection]:
         yield Objection(_LABELS, "must match spec.selector")
 
 
-def _of_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
-    """A client-side apply removes the whole mapping, with the labels that the webhook added for the selector."""
+def _check_dropped_labels(item: Object, old: Object) -> Iterator[Objection]:
+    """Object to removing the template's `labels` from a MachineDeployment that has the default selector.
+
+    A client-side apply removes the whole mapping, with the labels that the webhook added for the selector.
+    """
     are_dropped = old.root.at(*_LABELS) and not item.root.at(*_LABELS)
     if are_dropped and not item.root.entries("spec", "selector", "matchLabels"):
         problem = "also holds the labels of the default selector, so write `labels: {}`"
         yield Objection(_LABELS, problem, is_certain=False)
 
 
-def _of_talos_control_plane(spec: Any) -> Iterator[Objection]:
+def _check_talos_control_plane(spec: Any) -> Iterator[Objection]:
     if at(spec, "rolloutStrategy", "type") not in (None, "", "RollingUpdate", "OnDelete"):
         yield Objection(("spec", "rolloutStrategy", "type"), "must be RollingUpdate or OnDelete")

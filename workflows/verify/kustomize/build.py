@@ -67,6 +67,7 @@ class Build:
         self.remote |= other.remote
 
     def stop(self, place: Place, text: str) -> None:
+        """Record an error at which kustomize would stop. This build goes on, in order to find further problems."""
         command = ""  # the default opens the file in an editor
         if place.path in self.files and not self.prints:
             command = f"kustomize build {shell.path(self.folder)}"
@@ -82,6 +83,7 @@ class Build:
             self.stop(place, f"{text}{error}")
 
     def unread(self, place: Place, text: str, level: Level = Level.ERROR) -> None:
+        """Record a feature or source that `verify` cannot evaluate. A warning also marks the build as partial."""
         self.partial |= level is Level.WARNING
         command = verify_what(self.prints or f"kustomize build {shell.path(self.folder)}")
         self.problems.append(replace(finding("unread", place.path, place, text, next=command), level=level))

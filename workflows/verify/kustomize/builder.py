@@ -31,9 +31,9 @@ class Builder:
         self.sources = sources
         self._restricted, self._real = restricted, real
         self._reader = Reader(sources, restricted=restricted)
-        self._built: dict[str, Build] = {}
-        self._final: dict[str, Build] = {}
-        self._open: list[str] = []
+        self._own_builds: dict[str, Build] = {}
+        self._final_builds: dict[str, Build] = {}
+        self._in_progress: list[str] = []
 
     def build(
         self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = ""
@@ -43,31 +43,31 @@ class Builder:
 
         `prints` is the shell command with which a user can reproduce the build.
         """
-        if overlay is None and folder in self._final:
-            return self._final[folder]
+        if overlay is None and folder in self._final_builds:
+            return self._final_builds[folder]
         build = self.own(folder, overlay, content, prints)
         content = content or self.sources.kustomization(folder)
         if self._real is not None and content is not None:
             copy = PrivateCopy(self.sources, restricted=self._restricted)
-            build = fallback.rebuilt(build, _with(content, overlay or {}), copy, self._real)
+            build = fallback.rebuilt(build, _with_overlay(content, overlay or {}), copy, self._real)
         if overlay is None:
-            self._final[folder] = build
+            self._final_builds[folder] = build
         return build
 
     def own(self, folder: str, overlay: Overlay | None = None, content: Node | None = None, prints: str = "") -> Build:
         """Build like `build`, but never with the real kustomize."""
         alone = overlay is None
-        if alone and folder in self._built:
-            return self._built[folder]
+        if alone and folder in self._own_builds:
+            return self._own_builds[folder]
         build = Build(folder, prints=prints)
-        self._open.append(folder)
-        content = content or self._content(folder, build, "Kustomization")
+        self._in_progress.append(folder)
+        content = content or self._read_kustomization(folder, build, "Kustomization")
         if content is not None:
-            self._accumulate(folder, _with(content, overlay or {}), build)
-            self._try(build, content, transforms.apart)  # JSON patches may have produced duplicate names
-        self._open.pop()
+            self._accumulate(folder, _with_overlay(content, overlay or {}), build)
+            self._try_transform(build, content, transforms.apart)  # JSON patches may have produced duplicate names
+        self._in_progress.pop()
         if alone:
-            self._built[folder] = build
+            self._own_builds[folder] = build
         return build
 
     def transformed(self, build: Build, content: Node) -> Build:
@@ -80,6 +80,7 @@ class Builder:
         return copy
 
     def _accumulate(self, folder: str, content: Node, build: Build) -> None:
+        """Add the objects of one kustomization or component to `build`, and apply its transformers."""
         by_identity = {transforms.identity(item): item for item in build.objects}
         inherited = len(by_identity)
         for entry in (*content.items("resources"), *content.items("bases")):
@@ -90,14 +91,14 @@ class Builder:
             for entry in content.items(key):
                 self._generate(folder, kind, entry, content.at("generatorOptions"), build)
         for entry in content.items("generators"):
-            self._generator(folder, entry, build)
+            self._add_generator_plugin(folder, entry, build)
         for entry in content.items("components"):
-            self._component(folder, entry, build)
-        self._files(folder, content, build)
+            self._apply_component(folder, entry, build)
+        self._check_files(folder, content, build)
         limits.unfollowed(self.sources, folder, content, build)
         self._transform(folder, content, build)
 
-    def _content(self, folder: str, build: Build, kind: str) -> Node | None:
+    def _read_kustomization(self, folder: str, build: Build, kind: str) -> Node | None:
         by_path = self.sources.kustomizations(folder)
         build.folders.add(folder)
         build.files |= by_path.keys()
@@ -123,26 +124,26 @@ class Builder:
         return self._base(path, entry, build) if items is None else items
 
     def _base(self, path: str, entry: Node, build: Build) -> list[Object]:
-        if not self._folder(path, entry, build):
+        if not self._check_folder(path, entry, build):
             return []
         base = self.own(path)
         build.add(base)
         return base.objects
 
-    def _component(self, folder: str, entry: Node, build: Build) -> None:
+    def _apply_component(self, folder: str, entry: Node, build: Build) -> None:
         path = self._reader.path(folder, entry, build)
-        if path is not None and self._folder(path, entry, build):
-            self._open.append(path)
-            if (content := self._content(path, build, "Component")) is not None:
+        if path is not None and self._check_folder(path, entry, build):
+            self._in_progress.append(path)
+            if (content := self._read_kustomization(path, build, "Component")) is not None:
                 self._accumulate(path, content, build)
-            self._open.pop()
+            self._in_progress.pop()
 
-    def _folder(self, path: str, entry: Node, build: Build) -> bool:
+    def _check_folder(self, path: str, entry: Node, build: Build) -> bool:
         """Return whether the path is a usable kustomization folder, and record a build error if not."""
         if not self.sources.kustomizations(path):
             build.stop(entry.place, f"{entry.value} is neither a file nor a kustomization folder in this tree")
             return False
-        if any(contains(path, including) for including in self._open):
+        if any(contains(path, including) for including in self._in_progress):
             build.stop(entry.place, f"{entry.value} is a kustomization that contains itself")
             return False
         if str(entry.value).startswith("/"):
@@ -164,7 +165,7 @@ class Builder:
         except NoFit as error:
             build.misfit(entry.place, error)
 
-    def _generator(self, folder: str, entry: Node, build: Build) -> None:
+    def _add_generator_plugin(self, folder: str, entry: Node, build: Build) -> None:
         path = entry.place.path if entry.block else self._reader.path(folder, entry, build)
         if path is None:
             return
@@ -183,7 +184,7 @@ class Builder:
             else:
                 build.unread(entry.place, f"generator {config}: what it makes is not verified", Level.WARNING)
 
-    def _files(self, folder: str, content: Node, build: Build) -> None:
+    def _check_files(self, folder: str, content: Node, build: Build) -> None:
         for entry in (*content.items("configurations"), *content.items("crds")):
             self._reader.there(folder, str(entry.value), entry, build)
         if path := content.at("openapi", "path"):
@@ -202,12 +203,12 @@ class Builder:
         if "replicas" in limits.configured(self.sources, folder, content, build):
             return  # it may then scale any kind, which `limits` reports
         for replica in content.items("replicas"):
-            self._try(build, replica, partial(transforms.scaled, replica=replica))
+            self._try_transform(build, replica, partial(transforms.scaled, replica=replica))
 
     def _set_metadata(self, content: Node, build: Build) -> None:
         namespace = content.at("namespace")
         if namespace and namespace.value:
-            self._try(build, namespace, lambda items: self._moved(build, items, namespace))
+            self._try_transform(build, namespace, lambda items: self._set_namespace(build, items, namespace))
         prefix = content.text("namePrefix")
         suffix = content.text("nameSuffix")
         if prefix or suffix:
@@ -216,18 +217,19 @@ class Builder:
         annotations = content.entries("commonAnnotations")
         build.objects = [transforms.with_pairs(item, "annotations", annotations) for item in build.objects]
 
-    def _moved(self, build: Build, items: list[Object], namespace: Node) -> list[Object]:
+    def _set_namespace(self, build: Build, items: list[Object], namespace: Node) -> list[Object]:
         objects, moves = transforms.moved(items, namespace)
         build.moves += moves
         return objects
 
-    def _try(self, build: Build, at: Node, change: Callable[[list[Object]], list[Object]]) -> None:
+    def _try_transform(self, build: Build, at: Node, change: Callable[[list[Object]], list[Object]]) -> None:
         try:
             build.objects = change(build.objects)
         except NoFit as error:
             build.misfit(at.place, error)
 
     def _patch(self, folder: str, entry: Node, build: Build, *, texts: bool = False) -> None:
+        """Apply one patch entry. With `texts`, its labels and annotations become strings even if it has no target."""
         target = entry.at("target")
         options = entry.at("options")
         documents = self._reader.patch_documents(folder, entry, build)
@@ -240,7 +242,7 @@ class Builder:
                 build.misfit(patch.place, error, "the patch does not fit: ")
 
 
-def _with(content: Node, overlay: Overlay) -> Node:
+def _with_overlay(content: Node, overlay: Overlay) -> Node:
     """Merge the overlay into the kustomization: append lists, merge mappings and replace everything else."""
     result = dict(content.value)
     for key, node in overlay.items():

@@ -26,11 +26,11 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
     try:
         folder = copy.add(build.folder, content)
         if not command:
-            return replace(build, problems=[_with(problem, INSTALL) for problem in build.problems])
+            return replace(build, problems=[_with_hint(problem, INSTALL) for problem in build.problems])
         printed = list(documents(program.run(command, copy.texts, folder), "the output of kustomize"))
     except (NotCopied, program.Failed, NotYaml) as error:
         why = f"kustomize cannot take over: {error}"
-        problems = [_with(problem, why) if problem.rule == "unread" else problem for problem in build.problems]
+        problems = [_with_hint(problem, why) if problem.rule == "unread" else problem for problem in build.problems]
         return replace(build, problems=problems)
     real = []
     for document in printed:
@@ -40,7 +40,7 @@ def rebuilt(build: Build, content: Node, copy: PrivateCopy, command: Sequence[st
     return replace(build, objects=objects, problems=warnings, files=build.files | copy.read, by_kustomize=True)
 
 
-def _with(problem: Finding, text: str) -> Finding:
+def _with_hint(problem: Finding, text: str) -> Finding:
     return replace(problem, text=f"{problem.text}; {text}") if problem.level is Level.ERROR else problem
 
 
@@ -58,17 +58,22 @@ def located(real: list[Object], built: list[Object], cause: Place) -> list[Objec
         if twin is None and renamed.get(item.kind):
             twin = renamed[item.kind].pop()
         if twin is None:
-            objects.append(Object(_placed(item.root, None, cause)))
+            objects.append(Object(_copy_locations(item.root, None, cause)))
         else:
-            objects.append(Object(_placed(item.root, twin.root, cause), twin.names))
+            objects.append(Object(_copy_locations(item.root, twin.root, cause), twin.names))
     return objects
 
 
-def _placed(real: Node, twin: Node | None, cause: Place) -> Node:
+def _copy_locations(real: Node, twin: Node | None, cause: Place) -> Node:
+    """Return kustomize's value with the locations of `twin`, the same value in the built-in build."""
     if twin is None or type(real.value) is not type(twin.value):
         return written(real.plain(), cause)
     if isinstance(real.value, dict):
-        return Node({key: _placed(node, twin.value.get(key), cause) for key, node in real.value.items()}, twin.place)
+        return Node(
+            {key: _copy_locations(node, twin.value.get(key), cause) for key, node in real.value.items()}, twin.place
+        )
     if isinstance(real.value, list):
-        return Node([_placed(node, twin.at(number), cause) for number, node in enumerate(real.value)], twin.place)
+        return Node(
+            [_copy_locations(node, twin.at(number), cause) for number, node in enumerate(real.value)], twin.place
+        )
     return twin if real.value == twin.value else Node(real.value, cause)

@@ -92,13 +92,13 @@ def taken_in(items: list[Object], new: Object, behavior: str) -> list[Object]:
     if behavior in ("merge", "replace"):
         if len(namesakes) != 1:
             raise Absent(f"behavior {behavior} needs one {new}, and there are {len(namesakes)}")
-        return [_onto(item, new, behavior) if item is namesakes[0] else item for item in items]
+        return [_with_generated_data(item, new, behavior) if item is namesakes[0] else item for item in items]
     if namesakes:
         raise NoFit(f"{new.kind} {new.names[0][1]} exists already; behavior must be merge or replace")
     return [*items, new]
 
 
-def _onto(item: Object, new: Object, behavior: str) -> Object:
+def _with_generated_data(item: Object, new: Object, behavior: str) -> Object:
     data = new.root.value["data"]
     if behavior == "merge":
         data = Node(item.root.entries("data") | data.value, data.place)

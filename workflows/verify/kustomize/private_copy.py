@@ -50,22 +50,22 @@ class PrivateCopy:
         self.read: set[str] = set()
         """The files of the tree that were copied."""
         self._names: dict[str, str] = {}
-        self._open: list[str] = []
+        self._in_progress: list[str] = []
         self._size = 0
 
     def add(self, folder: str, content: Node | None = None) -> str:
         """Copy a kustomization, or `content` in its place, and return its folder in the copy. Raises NotCopied."""
-        if any(contains(folder, including) for including in self._open):
+        if any(contains(folder, including) for including in self._in_progress):
             raise NotCopied(f"{folder} contains itself")
         if folder not in self._names:
             originals = list(self.sources.kustomizations(folder).values())
             if len(originals) > 1 or any(any(kustomization_form.problems(original)) for original in originals):
                 raise NotCopied(f"the kustomization in {folder} is invalid")
             name = self._names[folder] = f"k{len(self._names)}"
-            self._open.append(folder)
+            self._in_progress.append(folder)
             rewritten = _Folder(self, folder, name).kustomization(content or originals[0])
-            self._open.pop()
-            order = {} if self._open else {"sortOptions": {"order": "fifo"}}
+            self._in_progress.pop()
+            order = {} if self._in_progress else {"sortOptions": {"order": "fifo"}}
             self.keep(f"{name}/kustomization.yaml", _json({"resources": []} | rewritten | order))
         return self._names[folder]
 
@@ -88,7 +88,7 @@ class _Folder:
                 self._text(self._path(entry))
         generator = _mapping(
             "name namespace behavior type literals options",
-            files=_list_of(self._keyed),
+            files=_list_of(self._keyed_file),
             envs=self._files,
             env=self._file,
         )
@@ -108,7 +108,7 @@ class _Folder:
         return rewrite(_without(content, *LEFT_OUT, "generators"))
 
     def _resources(self, entries: Node) -> list[str]:
-        """Leave out the remote ones, which `Builder` reports."""
+        """Copy the local resources and return their new paths. Remote ones are left out, and `Builder` reports them."""
         return [self._resource(entry) for entry in entries.items() if not is_remote(entry.text())]
 
     def _resource(self, entry: Node) -> str:
@@ -119,10 +119,10 @@ class _Folder:
         return _list_of(_mapping("source sourceValue targets", path=self._file))(entries)
 
     def _patch(self, entry: Node) -> str:
-        return self._kept(entry.text()) if is_inline(entry) else self._file(entry)
+        return self._store(entry.text()) if is_inline(entry) else self._file(entry)
 
     def _transformers(self, entry: Node) -> str:
-        text = entry.text() if is_inline(entry) else self._allowed(self._path(entry))
+        text = entry.text() if is_inline(entry) else self._read_if_allowed(self._path(entry))
         documents, broken = self._sources.try_inline(Node(text, entry.place))
         per_document = [objects_in(document) for document in documents if document.value]
         if broken or not all(per_document):
@@ -130,7 +130,7 @@ class _Folder:
         texts = []
         for transformers in per_document:
             texts += [_json(self._transformer(item.root)) for item in transformers]
-        return self._kept("\n---\n".join(texts))
+        return self._store("\n---\n".join(texts))
 
     def _transformer(self, config: Node) -> dict[str, Any]:
         if config.text("apiVersion") != "builtin" or config.text("kind") not in TRANSFORMERS:
@@ -145,7 +145,7 @@ class _Folder:
         )
         return rewrite(config)
 
-    def _keyed(self, entry: Node) -> str:
+    def _keyed_file(self, entry: Node) -> str:
         """Rewrite a generator's `KEY=FILE` or `FILE`."""
         key, _, file = entry.text().rpartition("=")
         return f"{key or os.path.basename(file)}={self._file(Node(file, entry.place))}"
@@ -154,7 +154,7 @@ class _Folder:
         return _list_of(self._file)(entries)
 
     def _file(self, entry: Node) -> str:
-        return self._kept(self._allowed(self._path(entry)))
+        return self._store(self._read_if_allowed(self._path(entry)))
 
     def _path(self, entry: Node) -> str:
         text = entry.text()
@@ -162,7 +162,7 @@ class _Folder:
             raise NotCopied(f"{_where(entry)} names no file of this tree")
         return os.path.normpath(f"{self._folder}/{text}")
 
-    def _allowed(self, path: str) -> str:
+    def _read_if_allowed(self, path: str) -> str:
         if self._copy.restricted and not contains(os.path.realpath(self._folder), os.path.realpath(path)):
             raise NotCopied(f"{path} is not in or below {self._folder}")
         return self._text(path)
@@ -177,7 +177,8 @@ class _Folder:
         self._copy.read.add(path)
         return text
 
-    def _kept(self, text: str) -> str:
+    def _store(self, text: str) -> str:
+        """Add a file with this text to the copy, and return its generated name."""
         name = f"f{len(self._copy.texts)}"
         self._copy.keep(f"{self._name}/{name}", text)
         return name
@@ -209,7 +210,7 @@ def _without(node: Node, *keys: str) -> Node:
 
 
 def _patch_text(node: Node) -> str:
-    """Older Flux Kustomizations have a patch as an object. kustomize takes only text."""
+    """Return a patch as text, which kustomize requires. Older Flux Kustomizations have it as an object."""
     return node.text() or _json(node.plain())
 
 

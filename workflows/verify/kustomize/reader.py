@@ -27,6 +27,7 @@ class Reader:
         self._restricted = restricted
 
     def path(self, folder: str, entry: Node, build: Build) -> str | None:
+        """Return the local path that an entry names. If it is empty or remote, record a problem and return None."""
         text = str(entry.value or "")
         if not text:
             build.stop(entry.place, "an entry is empty, expected a path")
@@ -45,7 +46,7 @@ class Reader:
         if documents is None:
             return None
         self._use(path, entry, build)
-        _validated(documents, entry, build)
+        _check_resources(documents, entry, build)
         text = self.sources.text(path) or ""
         if text.startswith("%"):
             build.stop(Place(path, 1), "begins with a directive of YAML, which kustomize does not take")
@@ -65,6 +66,7 @@ class Reader:
         return True
 
     def there(self, folder: str, file: str, entry: Node, build: Build) -> None:
+        """Record a file as an input of the build, or record why it cannot be loaded."""
         path = os.path.normpath(f"{folder}/{file}")
         if _is_url(file, entry, build, Level.WARNING) or not self.contained(folder, path, entry, build):
             return
@@ -102,7 +104,7 @@ class Reader:
     def _inline_patch(self, patch: Node, build: Build) -> list[Node]:
         if isinstance(patch.value, dict | list):
             return [patch]  # the format of older Flux Kustomizations
-        _as_json(str(patch.value).lstrip(), patch.place, build)
+        _check_json_patch(str(patch.value).lstrip(), patch.place, build)
         return self.sources.inline(patch)
 
     def _patch_file(self, folder: str, entry: Node, path: Node, build: Build) -> list[Node]:
@@ -115,7 +117,7 @@ class Reader:
             build.stop(entry.place, f"patch {path.value} does not exist")
             return []
         self._use(file, path, build)
-        _as_json(self.sources.text(file) or "", Place(file, 1), build)
+        _check_json_patch(self.sources.text(file) or "", Place(file, 1), build)
         if not documents and not entry.entries():
             build.stop(entry.place, f"patch {path.value} is empty")
         return documents
@@ -138,7 +140,7 @@ def is_inline(entry: Node) -> bool:
     return entry.block or "\n" in str(entry.value)
 
 
-def _as_json(patch: str, place: Place, build: Build) -> None:
+def _check_json_patch(patch: str, place: Place, build: Build) -> None:
     """Record a build error if a patch starts with `[` but is not JSON, such as `[{op: add}]`.
 
     kustomize parses such a patch as JSON. A patch file that starts with an empty line is parsed as YAML.
@@ -159,11 +161,11 @@ def contains(folder: str, path: str) -> bool:
     )
 
 
-def _validated(documents: list[Node], entry: Node, build: Build) -> None:
+def _check_resources(documents: list[Node], entry: Node, build: Build) -> None:
     """Record a build error for each resource document that is not an object with a kind and a name."""
     for document in documents:
         for item in _items(document):
-            lacks = _lacks(item)
+            lacks = _why_invalid(item)
             if lacks and item.value:
                 build.stop(item.place, f"{lacks}, and is in `resources` at {entry.place.path}:{entry.place.line}")
 
@@ -174,7 +176,7 @@ def _items(document: Node) -> list[Node]:
     return document.items("items") if is_list else [document]
 
 
-def _lacks(document: Node) -> str | None:
+def _why_invalid(document: Node) -> str | None:
     if not isinstance(document.value, dict):
         return "is not an object"
     if not document.text("kind"):

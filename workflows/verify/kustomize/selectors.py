@@ -61,8 +61,8 @@ def selects(target: Node, item: Object) -> bool:
     matches = [_matches(target.text(field), values) for field, values in fields.items()]  # validates every pattern
     return (
         all(matches)
-        and _labelled(target.text("labelSelector"), item.root.entries("metadata", "labels"))
-        and _labelled(target.text("annotationSelector"), item.root.entries("metadata", "annotations"))
+        and _matches_selector(target.text("labelSelector"), item.root.entries("metadata", "labels"))
+        and _matches_selector(target.text("annotationSelector"), item.root.entries("metadata", "annotations"))
     )
 
 
@@ -77,14 +77,14 @@ def _matches(pattern: str, values: list[str]) -> bool:
         raise NoFit(f"target {pattern!r} is not a regular expression") from error
 
 
-def _labelled(selector: str, labels: dict[str, Node]) -> bool:
+def _matches_selector(selector: str, labels: dict[str, Node]) -> bool:
     if not selector:
         return True
     terms = re.split(r",(?![^(]*\))", selector)  # not at the commas of `in (a,b)`
-    return all(_holds(selector, term, labels) for term in terms)
+    return all(_matches_term(selector, term, labels) for term in terms)
 
 
-def _holds(selector: str, term: str, labels: dict[str, Node]) -> bool:
+def _matches_term(selector: str, term: str, labels: dict[str, Node]) -> bool:
     match = _TERM.fullmatch(term)
     if match is None:
         raise NoFit(f"selector {selector!r} is not valid")

@@ -49,16 +49,20 @@ def patched(
     has a target. With `texts=True`, they are converted even without a target.
     """
     if isinstance(patch.value, list):
-        return _operated(items, target, patch)
+        return _apply_json_patch(items, target, patch)
     if not isinstance(patch.value, dict):
         raise NoFit("it is neither an object nor a list of operations")
     if not patch.text("kind") or not patch.text("metadata", "name"):
         raise NoFit("it has no kind or no metadata.name; a merge patch has both")
     if texts or target is not None:
         patch = as_text(patch, "labels", "annotations")
-    selected = _named(items, Object(patch)) if target is None else [item for item in items if selects(target, item)]
+    selected = (
+        _find_patch_target(items, Object(patch))
+        if target is None
+        else [item for item in items if selects(target, item)]
+    )
     chosen = {id(item) for item in selected}
-    changed = [_merged(item, patch, options) if id(item) in chosen else item for item in items]
+    changed = [_apply_merge_patch(item, patch, options) if id(item) in chosen else item for item in items]
     return apart([item for item in changed if item is not None])
 
 
@@ -90,7 +94,7 @@ def _text(value: Any) -> str:
     return str(value)
 
 
-def _operated(items: list[Object], target: Node | None, patch: Node) -> list[Object]:
+def _apply_json_patch(items: list[Object], target: Node | None, patch: Node) -> list[Object]:
     if target is None:
         raise NoFit("it is a list of operations, and there is no target")
     return [
@@ -99,7 +103,7 @@ def _operated(items: list[Object], target: Node | None, patch: Node) -> list[Obj
     ]
 
 
-def _named(items: list[Object], wanted: Object) -> list[Object]:
+def _find_patch_target(items: list[Object], wanted: Object) -> list[Object]:
     matches = [item for item in items if identity(wanted) in identities(item)]
     if len(matches) == 1:
         return matches
@@ -110,24 +114,24 @@ def _named(items: list[Object], wanted: Object) -> list[Object]:
     raise Absent(f"there is no {wanted.root.text('apiVersion')} {wanted} to patch{seen}")
 
 
-def _merged(item: Object, patch: Node, options: Node | None) -> Object | None:
-    kept = () if options is None else tuple(key for key in ("allowNameChange", "allowKindChange") if options.at(key))
-    root = merged(item.root, _without_identity(patch, kept))
+def _apply_merge_patch(item: Object, patch: Node, options: Node | None) -> Object | None:
+    allowed = () if options is None else tuple(key for key in ("allowNameChange", "allowKindChange") if options.at(key))
+    root = merged(item.root, _without_identity(patch, allowed))
     if root is None or not root.value:
         return None
     root = as_text(root, "annotations")
-    return item.changed(root) if kept else Object(root, item.names)
+    return item.changed(root) if allowed else Object(root, item.names)
 
 
-def _without_identity(patch: Node, kept: tuple[str, ...]) -> Node:
+def _without_identity(patch: Node, allowed: tuple[str, ...]) -> Node:
     """Return the patch without its apiVersion, kind, namespace and name, which only select the object to patch.
 
-    The kind stays if `kept` contains `allowKindChange`, and the name if it contains `allowNameChange`.
+    The kind stays if `allowed` contains `allowKindChange`, and the name if it contains `allowNameChange`.
     """
-    fixed = {"apiVersion"} | (set() if "allowKindChange" in kept else {"kind"})
+    fixed = {"apiVersion"} | (set() if "allowKindChange" in allowed else {"kind"})
     content = {key: node for key, node in patch.value.items() if key not in fixed}
     if metadata := patch.entries("metadata"):
-        names = {"namespace"} | (set() if "allowNameChange" in kept else {"name"})
+        names = {"namespace"} | (set() if "allowNameChange" in allowed else {"name"})
         rest = {key: node for key, node in metadata.items() if key not in names}
         content["metadata"] = Node(rest, patch.value["metadata"].place)
     return Node(content, patch.place)
@@ -169,10 +173,10 @@ def scaled(items: list[Object], replica: Node) -> list[Object]:
     selected = [item for item in items if item.kind in SCALED and _has_had_name(item, wanted)]
     if not selected:
         raise Absent(f"`replicas` of {wanted!r} fits none of {', '.join(sorted(SCALED))}; patch other kinds")
-    return [_scaled(item, count) if item in selected else item for item in items]
+    return [_with_replicas(item, count) if item in selected else item for item in items]
 
 
-def _scaled(item: Object, count: Node) -> Object:
+def _with_replicas(item: Object, count: Node) -> Object:
     old_spec = item.root.at("spec") or Node({}, item.root.place)
     spec = Node({**old_spec.value, "replicas": count}, old_spec.place)
     return Object(Node({**item.root.value, "spec": spec}, item.root.place), item.names)

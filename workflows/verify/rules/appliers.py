@@ -34,15 +34,16 @@ OURS = "capi-rollout"
 
 
 def namespaces(tree: Tree) -> Iterator[Finding]:
+    """Yield an error for each `namespace:` that moves a checked object, or one of this tool, to another namespace."""
     relevant = []
     for applier in tree.subjects:
         for build in applier.builds:
             relevant += [move for move in build.moves if move.item.judged or OURS in move.item.name]
     for moves in grouped((move.to.place, move) for move in relevant).values():
-        yield _moved(moves[0].to, list(dict.fromkeys(str(move.item) for move in moves)))
+        yield _namespace_finding(moves[0].to, list(dict.fromkeys(str(move.item) for move in moves)))
 
 
-def _moved(target: Node, names: list[str]) -> Finding:
+def _namespace_finding(target: Node, names: list[str]) -> Finding:
     text = (
         f"`{target.value}` is forced on {few(names)}, must not be: permissions and references would point to another "
         "namespace; write metadata.namespace into each object instead"
@@ -51,6 +52,7 @@ def _moved(target: Node, names: list[str]) -> Finding:
 
 
 def unread(tree: Tree) -> Iterator[Finding]:
+    """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
     for applier, item in tree.judged:
         if item.is_a(CLUSTER) and (node := item.root.at("spec", "topology")):
             for why in topology.unseen(tree, applier, item):
@@ -73,6 +75,7 @@ def elsewhere(tree: Tree) -> Iterator[Finding]:
 
 
 def unlisted(tree: Tree) -> Iterator[Finding]:
+    """Warn about each relevant manifest that lies below a kustomization, but that no kustomization lists."""
     orphans = set()  # the paths of the pools that no Argo CD or Flux object applies
     for applier, item in tree.applied:
         if item.is_pool and not applier.by:
@@ -119,7 +122,7 @@ def twice(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
         if not item.judged or applier.suspended:
             continue
-        first, earlier = seen.setdefault((_where(applier), applier.key(item)), (applier, item))
+        first, earlier = seen.setdefault((_destination(applier), applier.key(item)), (applier, item))
         if first is not applier:
             shared.setdefault((first.identity, applier.identity), []).append((first, applier, item))
         elif earlier is not item and applier.label.startswith("folder "):  # in a kustomization, this is a build error
@@ -127,10 +130,10 @@ def twice(tree: Tree) -> Iterator[Finding]:
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
             yield finding("twice", item, item.root.place, text)
     for clashes in shared.values():
-        yield _twice(clashes)
+        yield _clash_finding(clashes)
 
 
-def _where(applier: Applier) -> str:
+def _destination(applier: Applier) -> str:
     """Return a key for the cluster to which an Application, Kustomization or folder is applied.
 
     Each folder that nothing refers to gets its own key, since it may be meant for a different cluster.
@@ -138,7 +141,7 @@ def _where(applier: Applier) -> str:
     return applier.label if applier.by is None else applier.realm + applier.guess
 
 
-def _twice(clashes: list[tuple[Applier, Applier, Object]]) -> Finding:
+def _clash_finding(clashes: list[tuple[Applier, Applier, Object]]) -> Finding:
     first, second, _ = clashes[0]
     assert second.by is not None
     names = few([str(item) for *_, item in clashes])

@@ -21,6 +21,7 @@ NAMES_THE_CLUSTER = ("workflow.parameters.clusterNamespace", "workflow.parameter
 
 
 def lock(tree: Tree) -> Iterator[Finding]:
+    """Check that the WorkflowTemplate has a mutex for each cluster, so that two runs never roll out the same one."""
     for _, item in tree.judged:
         if item.is_a(WORKFLOW_TEMPLATE_KIND) and WORKFLOW_TEMPLATE in item.name:
             yield from _lock(item)

@@ -1,4 +1,9 @@
-"""Count the hosts on which the machines of each pool can run."""
+"""Count the hosts on which the machines of each pool can run.
+
+A total is not enough, because a pool's `hostSelector` can confine it to some of the hosts. Three control-plane machines
+that select three hosts cannot lose one, however many worker hosts are free. A `Demand` pairs a set of hosts with the
+pools that have no others, so that the caller can compare the two numbers.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
@@ -15,6 +20,8 @@ from workflows.verify.tree import Applied, Tree
 
 
 class Pool(NamedTuple):
+    """A control plane or a worker pool, with its number of machines and its infrastructure template."""
+
     name: str
     size: int
     template: Object | None

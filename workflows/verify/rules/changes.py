@@ -1,4 +1,7 @@
-"""Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit."""
+"""Detect edits to immutable Cluster API templates, by comparing the repository's manifests with an earlier commit.
+
+`both` pairs each object with its earlier version. The other rules about changes use those pairs too.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -102,6 +105,7 @@ def _is_zero(value: object) -> bool:
 
 
 def diff(since: str, place: Place) -> str:
+    """Return the git command that shows how a file has changed since the commit."""
     from_there = "" if since == "HEAD" else "--merge-base "  # ignore later commits on the base branch
     return f"git diff {from_there}{shell.word(since)} -- {shell.path(place.path)}"
 
@@ -111,19 +115,21 @@ def both(tree: Tree, before: Tree) -> list[Pair]:
     for earlier, pairs in tree.comparisons:
         if earlier is before:
             return pairs
-    pairs = list(_paired(tree, before))
+    pairs = list(_pair_objects(tree, before))
     tree.comparisons.append((before, pairs))
     return pairs
 
 
-def _paired(tree: Tree, before: Tree) -> Iterator[Pair]:
-    """Separate installations may reuse a name, so objects are first paired by file and by the Application or
+def _pair_objects(tree: Tree, before: Tree) -> Iterator[Pair]:
+    """Yield each object together with its version in the earlier commit.
+
+    Separate installations may reuse a name, so objects are first paired by file and by the Application or
     Kustomization that applies them.
 
     An object that has moved is paired by name. A namespace that was only made explicit does not count as a difference.
     """
-    earlier = dict(_located(before))
-    current = dict(_located(tree))
+    earlier = dict(_with_unique_keys(before))
+    current = dict(_with_unique_keys(tree))
     subjects = set(tree.subjects)
     departed: dict[tuple[str, str, str], list[Applied]] = {}
     for location, (applier, item) in earlier.items():
@@ -147,7 +153,7 @@ def _origin(applier: Applier, item: Object, namesakes: list[Applied]) -> Applied
     return candidates[0] if candidates else None
 
 
-def _located(tree: Tree) -> Iterator[tuple[object, Applied]]:
+def _with_unique_keys(tree: Tree) -> Iterator[tuple[object, Applied]]:
     """Yield each object with a key that is unique. One applier's manifest may be used for several clusters."""
     seen = Counter[object]()
     for applier, item in tree.applied:

@@ -37,7 +37,10 @@ def unloadable(tree: Tree) -> Iterator[Finding]:
 
 
 def _is_config(tree: Tree, path: str) -> bool:
-    """Other tools use the same file name. The text decides, because the file may not be valid YAML."""
+    """Return whether the file is this tool's config file, since other tools use the name `rollout.yaml` too.
+
+    The raw text is searched, because the file may not be valid YAML.
+    """
     if os.path.basename(path) != CONFIG_FILE:
         return False
     text = tree.sources.text(path) or ""

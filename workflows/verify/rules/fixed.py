@@ -19,6 +19,8 @@ from workflows.yamls.located import Place
 
 @dataclass(frozen=True, slots=True)
 class Fixed:
+    """A field that cannot be changed once its object exists."""
+
     kind: Kind
     field: tuple[str, ...]
     version: str = ""
@@ -48,11 +50,15 @@ LABELS = ("spec", "template", "metadata", "labels")
 
 def fixed(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for (_, item), (_, old) in both(tree, before):
-        for place, text in (*_refused(item, old, since), *_other_templates(item, old, since), *_lost(item, old)):
+        for place, text in (
+            *_rejected_edits(item, old, since),
+            *_changed_template_kinds(item, old, since),
+            *_orphaning_selectors(item, old),
+        ):
             yield finding("immutable", item, place, text, next=diff(since, place))
 
 
-def _refused(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
+def _rejected_edits(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
     for rule in FIXED:
         if not item.is_a(rule.kind) or rule.version not in ("", item.version):
             continue
@@ -72,7 +78,7 @@ def _refused(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str
         yield topology.place, text
 
 
-def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
+def _changed_template_kinds(item: Object, old: Object, since: str) -> Iterator[tuple[Place, str]]:
     """Yield a location and message for each ClusterClass template reference whose kind changed.
 
     Cluster API allows that only for bootstrap templates (ClusterClassesAreCompatible).
@@ -87,7 +93,7 @@ def _other_templates(item: Object, old: Object, since: str) -> Iterator[tuple[Pl
             yield reference.place, f"{change}, must not: the API server refuses that; make another ClusterClass"
 
 
-def _lost(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
+def _orphaning_selectors(item: Object, old: Object) -> Iterator[tuple[Place, str]]:
     """Yield a location and message for each new MachineDeployment selector label that its existing machines lack.
 
     No webhook rejects such a change, but the machines keep their old labels.

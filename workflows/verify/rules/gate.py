@@ -1,4 +1,9 @@
-"""Collect what a tree shows of each cluster's gate, and report the pools that it is meant to hold and cannot."""
+"""Collect what a tree shows of each cluster's gate, and report the pools that it is meant to hold and cannot.
+
+A gate can be installed and still miss a pool, for example if it was exported for another control-plane provider. Such a
+pool is a `Gap`. This module gathers the `Evidence` from the manifests: the config file, the policy and its binding, and
+the provider's controllers. `workflows.holding` then decides for each pool (a `Subject`).
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -25,10 +30,11 @@ from workflows.verify.tree import PLACEHOLDER, Tree, name_of
 
 
 def ungated(tree: Tree) -> Iterator[Finding]:
+    """Yield an error for each pool that its cluster's gate should hold, but does not."""
     for applier, item in tree.judged:
         for gap in gaps_in(tree, applier, item):
             if gap.is_fault:
-                entry = _entry(tree, applier, item)
+                entry = _config_entry(tree, applier, item)
                 command = f"{edit(entry.node.place)} && {export_of(entry.node.place.path)}" if entry else ""
                 subject = gap.pool if item.is_a(CLUSTER) else "it"
                 text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix}"
@@ -80,7 +86,10 @@ def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Objec
 
 
 def _control_plane(kind: str, name: str, version: str) -> Subject:
-    """A provider also serves the older versions of its kind, so only a newer version rules one out."""
+    """Describe a control plane, with the providers that may be running it.
+
+    A provider also serves the older versions of its kind, so only a newer version rules one out.
+    """
     providers: list[str] = []
     for adapter in registry.of_kind(kind):
         providers.insert(0, adapter.provider)
@@ -90,8 +99,9 @@ def _control_plane(kind: str, name: str, version: str) -> Subject:
 
 
 def _evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
+    """Return what the tree shows of the gate of the object's cluster, or None if there is no gate to check."""
     binding = _binding(tree, applier, item)
-    entry = _entry(tree, applier, item)
+    entry = _config_entry(tree, applier, item)
     evidence = Evidence()
     if entry:
         provider = entry.setting("controlPlaneProvider")
@@ -103,7 +113,7 @@ def _evidence(tree: Tree, applier: Applier, item: Object) -> Evidence | None:
     if values := run_values(tree, applier, namespace, cluster):
         configured = (*evidence.configured, values.get("controlPlaneProvider", registry.DEFAULT))
         evidence = Evidence(configured=configured, exempt=tuple(filter(None, values.get("exempt", "").split(","))))
-    for policy in _named(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
+    for policy in _find_objects(tree, applier, POLICY.name, binding.root.text("spec", "policyName")):
         with suppress(Malformed):
             evidence = replace(evidence, policy=read_policy(policy.plain, cluster))
     return replace(evidence, inactive=why_inactive(tree, applier, binding))
@@ -115,9 +125,9 @@ def why_inactive(tree: Tree, applier: Applier, binding: Object) -> str:
     namespace = binding.root.text("spec", "paramRef", "namespace")
     if not any(action.value == "Deny" for action in binding.root.items("spec", "validationActions")):
         return f"{binding} lacks the action Deny"
-    if not _named(tree, applier, POLICY.name, policy):
+    if not _find_objects(tree, applier, POLICY.name, policy):
         return f"{POLICY.name} {policy} is not applied"
-    if any(item.label(GATE_LABEL) == GATE_DISABLED for item in _named(tree, applier, "Namespace", namespace)):
+    if any(item.label(GATE_LABEL) == GATE_DISABLED for item in _find_objects(tree, applier, "Namespace", namespace)):
         return f"Namespace {namespace} has the label {GATE_LABEL}={GATE_DISABLED}"
     return ""
 
@@ -136,14 +146,17 @@ def _binding(tree: Tree, applier: Applier, item: Object) -> Object | None:
     return None
 
 
-def _entry(tree: Tree, applier: Applier, item: Object) -> Entry | None:
-    """Return the cluster's entry if it asks for a gate. Of several, any may be that of another management cluster."""
+def _config_entry(tree: Tree, applier: Applier, item: Object) -> Entry | None:
+    """Return the cluster's entry in the config file, if it sets `enforce`.
+
+    Return None if several entries match, because any of them may belong to another management cluster.
+    """
     named = tree.entries.get(cluster_name(tree, (applier, item)), [])
     entries = [entry for entry in named if same_namespace(entry.namespace, item.namespace or applier.namespace)]
     return entries[0] if len(entries) == 1 and entries[0].enables("enforce") else None
 
 
-def _named(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
+def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Object]:
     named = tree.around(applier, name_of).get(name, [])
     return [item for owner, item in named if owner.realm == applier.realm and item.kind == kind]
 
@@ -153,7 +166,7 @@ def _controllers(tree: Tree, applier: Applier, item: Object, pool: Subject) -> I
     adapter = registry.of_provider(pool.providers[0]) if pool.providers else None
     if adapter is None:
         return
-    for provider in _named(tree, applier, "ControlPlaneProvider", adapter.provider):
+    for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         yield Controller(str(provider), version_in(f":{provider.root.text('spec', 'version')}"), "")
     for owner, deployment in tree.around(applier, _provider_image).get(adapter.image, []):
         if owner.realm != applier.realm:

@@ -38,7 +38,7 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
     for _, item in tree.judged:
         kind = KINDS.get(item.kind)
         written = item.root.text("apiVersion")
-        if kind and not item.judged and written != KUBERMATIC and _means(item, kind):
+        if kind and not item.judged and written != KUBERMATIC and _is_mistyped_version(item, kind):
             text = f"apiVersion is {written!r}, expected {kind.group}/VERSION; nothing else of it is verified"
             yield finding("malformed", item, item.place("apiVersion"), text)
         elif not item.judged and (meant := _nearest_kind(item.group, item.kind.lower()[:64])):
@@ -48,6 +48,7 @@ def misspelt(tree: Tree) -> Iterator[Finding]:
 
 
 def old_shapes(item: Object) -> Iterator[Finding]:
+    """Yield an error for each required field that is written where another API version has it."""
     for kind, version, old, new in MOVED:
         if not item.is_a(kind):
             continue
@@ -72,7 +73,7 @@ def _nearest_kind(group: str, written: str) -> str | None:
     return None
 
 
-def _means(item: Object, kind: Kind) -> bool:
+def _is_mistyped_version(item: Object, kind: Kind) -> bool:
     """Return whether the object's apiVersion is probably a mistaken form of the one that `kind` requires.
 
     It may be incomplete, name another Cluster API group, or contain a typo.

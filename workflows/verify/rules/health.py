@@ -64,7 +64,7 @@ def _argo_cd_waits(
     """
     for argo_cd in tree.argo_cds.of(applier, workers):
         if argo_cd not in checks:
-            checks[argo_cd] = _check(tree, argo_cd)
+            checks[argo_cd] = _health_check(tree, argo_cd)
         # A sync can undo a patch of a ConfigMap that comes from git, so the default advice applies: edit the file.
         command = "" if argo_cd and argo_cd.by.by else PATCH
         if check := checks[argo_cd]:
@@ -82,12 +82,12 @@ def _argo_cd_waits(
             yield warning("health-override", workers, place, text, next=inspect)
 
 
-def _check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
+def _health_check(tree: Tree, argo_cd: ArgoCd | None) -> Node | None:
     checks = tree.argo_cds.settings(argo_cd, HEALTH_KEY)
-    return next(iter(checks or _of_old_kind(tree, argo_cd) or _of_operator(tree, argo_cd)), None)
+    return next(iter(checks or _legacy_checks(tree, argo_cd) or _operator_checks(tree, argo_cd)), None)
 
 
-def _of_old_kind(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
+def _legacy_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
     """Return the health checks in the pre-2.0 `resource.customizations` key, which Argo CD still reads.
 
     Its entries may have wildcards.
@@ -104,7 +104,7 @@ def _of_old_kind(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
     return exact + by_wildcard  # an exact match takes precedence
 
 
-def _of_operator(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
+def _operator_checks(tree: Tree, argo_cd: ArgoCd | None) -> list[Node]:
     """Return the MachineDeployment health checks in the Argo CD operator's ArgoCD resource."""
     checks = []
     for setting in tree.argo_cds.settings(argo_cd, "resourceHealthChecks"):

@@ -1,6 +1,9 @@
 """Detect a commit that takes a host from under its machine, or that ends the reservation of a pool's hosts.
 
 No drain precedes the removal of a host, and no policy holds it.
+
+A host is the object for a physical server, such as a BareMetalHost. Git rarely shows which hosts have a machine, so
+that is also inferred by counting: if the other hosts are too few for the pools, a removed one must be in use.
 """
 
 from collections.abc import Iterator
@@ -21,7 +24,7 @@ from workflows.verify.rules.references import TEMPLATE, referred
 from workflows.verify.rules.teardown import RULE
 from workflows.verify.tree import Applied, Tree
 
-_OF_A_USER = ("consumerRef", "image", "customDeploy", "externallyProvisioned")
+_IN_USE_FIELDS = ("consumerRef", "image", "customDeploy", "externallyProvisioned")
 """The fields of a host's spec that show that something runs on it. Mostly a controller sets them, outside git."""
 
 
@@ -38,7 +41,7 @@ class Loss:
     """How the tree shows that one of them is in use. Empty if it does not."""
 
 
-class _Taken(NamedTuple):
+class _LostHost(NamedTuple):
     """One host of a `Loss`, with what applied it."""
 
     applier: Applier
@@ -50,7 +53,7 @@ class _Taken(NamedTuple):
 def hosts(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     for loss in losses(tree, before):
         yield reported(loss, since)
-    yield from _relabelled(tree, before, since)
+    yield from _relabelling_warnings(tree, before, since)
 
 
 def reported(loss: Loss, since: str) -> Finding:
@@ -66,21 +69,22 @@ def reported(loss: Loss, since: str) -> Finding:
 
 
 def losses(tree: Tree, before: Tree) -> list[Loss]:
-    inventories: dict[tuple[str, ...], list[_Taken]] = {}
-    for taken in (*_removed(tree, before), *_powered_off(tree, before)):
+    """Return the hosts that the change removes or powers off, grouped by kind, namespace and cause."""
+    inventories: dict[tuple[str, ...], list[_LostHost]] = {}
+    for taken in (*_removed_hosts(tree, before), *_powered_off_hosts(tree, before)):
         group, kind, namespace, _ = taken.applier.key(taken.host)
         inventories.setdefault((taken.applier.realm, group, kind, namespace), []).append(taken)
     result = []
     for inventory in inventories.values():
         # However they go, these hosts are all missing from the same pools.
-        use = _use(before, [(taken.applier, taken.host) for taken in inventory if taken.fate is not Fate.KEPT])
+        use = _why_in_use(before, [(taken.applier, taken.host) for taken in inventory if taken.fate is not Fate.KEPT])
         by_cause = grouped(((taken.how, taken.fate), taken.host) for taken in inventory)
         for (how, outcome), lost_hosts in by_cause.items():
             result.append(Loss(tuple(lost_hosts), how, outcome, use))
     return result
 
 
-def _removed(tree: Tree, before: Tree) -> Iterator[_Taken]:
+def _removed_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
     for applier, host, by in released(tree, before, lambda item: item.is_host):
         outcome = fate(host, applier.by, by)
         if outcome is Fate.KEPT:
@@ -91,24 +95,24 @@ def _removed(tree: Tree, before: Tree) -> Iterator[_Taken]:
             how = f"pruned by {applier.label}"
         else:
             how = f"no longer applied, and deleted if it is pruned, {UNKNOWN}"
-        yield _Taken(applier, host, how, outcome)
+        yield _LostHost(applier, host, how, outcome)
 
 
-def _powered_off(tree: Tree, before: Tree) -> Iterator[_Taken]:
+def _powered_off_hosts(tree: Tree, before: Tree) -> Iterator[_LostHost]:
     for (_, host), (applier, old) in both(tree, before):
         is_off = host.is_host and host.root.text("spec", "online") in ("", "False")
         if is_off and old.root.text("spec", "online") == "True":
-            yield _Taken(applier, old, "powered off", Fate.DELETED)
+            yield _LostHost(applier, old, "powered off", Fate.DELETED)
 
 
-def _use(before: Tree, taken: list[Applied]) -> str:
+def _why_in_use(before: Tree, taken: list[Applied]) -> str:
     """Return how the earlier commit shows that one of these hosts, which are of one kind, has a machine."""
     if not taken:
         return ""
     pools, existing = around(before, taken[0])
     pinned = {pool.template.root.text(*TEMPLATE, "serverRef", "name") for pool in pools if pool.template}
     for _, host in taken:
-        if host.name in pinned or _shows_a_user(host):
+        if host.name in pinned or _is_marked_in_use(host):
             return f"{host.name} is in use"
     for demand in demands(pools, existing):
         others = demand.hosts - {host.name for _, host in taken}
@@ -117,11 +121,11 @@ def _use(before: Tree, taken: list[Applied]) -> str:
     return ""
 
 
-def _shows_a_user(host: Object) -> bool:
-    return any(host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _OF_A_USER)
+def _is_marked_in_use(host: Object) -> bool:
+    return any(host.root.text("spec", key) == "True" or host.root.entries("spec", key) for key in _IN_USE_FIELDS)
 
 
-def _relabelled(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+def _relabelling_warnings(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
     """Yield a warning for each host whose new labels leave a pool too few. A machine keeps the host that it has."""
     for now, (_, old) in both(tree, before):
         host = now[1]

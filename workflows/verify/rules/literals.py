@@ -22,16 +22,17 @@ ENTRY = re.compile(r"^( *)[^\s#].*\n(?:\1 .*\n| *\n| *#.*\n)*", re.MULTILINE)
 
 
 def secrets_in(template: str, path: str) -> Iterator[Object]:
+    """Yield each Secret in the text of a Helm template, with only the values that are written literally."""
     text = COMMENT.sub(lambda comment: "\n" * comment[0].count("\n"), template.replace("\r\n", "\n"))
     text = CONSTANT.sub(r"\1", CONTROL.sub("", text))
     before = 0
     for part in re.split(r"^---.*", text, flags=re.MULTILINE):
         if SECRET.search(part):
-            yield from objects_in(_written_out(f"{part}\n", path, before))
+            yield from objects_in(_literal_fields(f"{part}\n", path, before))
         before += part.count("\n")
 
 
-def _written_out(text: str, path: str, before: int) -> Node:
+def _literal_fields(text: str, path: str, before: int) -> Node:
     """Parse a YAML mapping from a Helm template, omitting values that contain `{{ }}`.
 
     Entries are parsed one by one, because the whole template is rarely valid YAML.
@@ -42,7 +43,7 @@ def _written_out(text: str, path: str, before: int) -> Node:
         first, _, rest = entry[0].partition("\n")
         key = first.partition(" #")[0].strip()
         if key in ("metadata:", "labels:", "data:", "stringData:"):
-            fields[key[:-1]] = _written_out(rest, path, line + 1)
+            fields[key[:-1]] = _literal_fields(rest, path, line + 1)
         elif "{{" not in entry[0]:
             with suppress(NotYaml):
                 for document in documents(entry[0], path, line):

@@ -1,6 +1,9 @@
-"""Find what a change removes from under a cluster's machines, past the protection of its pools and its Cluster.
+"""Find the teardowns in a change: removals that delete machines in spite of the protection of their pools.
 
-That is their Namespace, one of their CRDs, or the cluster itself together with the policies that protect it.
+A commit can remove the Namespace of a cluster, or a CRD that its machines need. It can also remove the Cluster together
+with the policies that protect it. If Argo CD or Flux then prunes the object, all the machines go at once.
+
+The Clusters and pools that existed before the change, and that could be lost in this way, are called residents here.
 """
 
 from collections import Counter
@@ -55,7 +58,7 @@ def teardowns(tree: Tree, before: Tree) -> Iterator[Teardown]:
         for applier, item in before.applied
         if applier.reached and (has_machines(item) or (applier.identity, item.key) in permits)
     ]
-    for applier, item, by in released(tree, before, _matters):
+    for applier, item, by in released(tree, before, _can_tear_down):
         losses = _losses(tree, before, (applier, item), residents)
         if losses and (outcome := _fate(applier, item, by)) is not Fate.KEPT:
             yield Teardown(item, applier, by, outcome, tuple(losses))
@@ -68,9 +71,9 @@ def _losses(tree: Tree, before: Tree, removed: Applied, residents: list[Applied]
     if (item.group, item.kind) == NAMESPACE:
         if item.name in namespaces.PERMANENT:  # the API server refuses to delete it
             return []
-        return [resident for resident in near if _is_in(applier, item, resident)]
+        return [resident for resident in near if _is_in_namespace(applier, item, resident)]
     if (item.group, item.kind) == CRD:
-        return [resident for resident in near if item.name in _definitions(before, resident)]
+        return [resident for resident in near if item.name in _required_crds(before, resident)]
     cluster = cluster_name(before, removed)
     lost_protection = _protection(before, applier, item, cluster) - _protection(tree, applier, item, cluster)
     return [removed] if lost_protection else []
@@ -108,7 +111,7 @@ def released(
             yield applier, item, heirs[0].by if heirs else None
 
 
-def _matters(item: Object) -> bool:
+def _can_tear_down(item: Object) -> bool:
     is_definition = item.key[:2] == CRD and item.name.endswith(f".{CAPI}")
     return is_definition or item.key[:2] == NAMESPACE or item.is_a(CLUSTER) or item.is_control_plane
 
@@ -118,19 +121,25 @@ def _identity(applier: Applier, item: Object) -> tuple[str, ...]:
 
 
 def is_same_cluster(applier: Applier, other: Applier) -> bool:
-    """A folder without an applier is taken to be applied where Argo CD or Flux runs."""
+    """Return whether two appliers send their objects to the same cluster.
+
+    A folder without an applier is taken to be applied where Argo CD or Flux runs.
+    """
     is_local = applier.realm == applier.seat and other.realm == other.seat
     return applier.realm == other.realm or (is_local and not (applier.by and other.by))
 
 
-def _is_in(applier: Applier, namespace: Object, resident: Applied) -> bool:
-    """An object without a namespace is taken to be in the Namespace that is applied along with it."""
+def _is_in_namespace(applier: Applier, namespace: Object, resident: Applied) -> bool:
+    """Return whether a Cluster or a pool is in the Namespace that `applier` applies.
+
+    An object without a namespace is taken to be in the Namespace that is applied along with it.
+    """
     owner, item = resident
     name = item.namespace or owner.namespace
     return name == namespace.name if name else owner is applier
 
 
-def _definitions(tree: Tree, resident: Applied) -> set[str]:
+def _required_crds(tree: Tree, resident: Applied) -> set[str]:
     """Return the names of the Cluster API CRDs without which the machines of a Cluster or a pool cannot exist."""
     applier, item = resident
     kinds = {(CAPI, CLUSTER.name), (CAPI, MACHINE.name), item.key[:2]}

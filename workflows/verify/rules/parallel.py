@@ -25,6 +25,7 @@ _OWN_LINE = "give each pool a patch or a value of its own first, or use enforce 
 
 
 def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
     changed: dict[tuple[str, str, str], list[tuple[Object, Place]]] = {}
     with_class: set[tuple[str, str, str]] = set()
     for pair in both(tree, before):
@@ -44,10 +45,10 @@ def parallel(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
             if item.root.at("spec", "topology"):
                 with_class.add(cluster)
     for cluster, pools in changed.items():
-        yield from _of_cluster(pools, since, has_class=cluster in with_class)
+        yield from _cluster_findings(pools, since, has_class=cluster in with_class)
 
 
-def _of_cluster(pools: list[tuple[Object, Place]], since: str, *, has_class: bool) -> Iterator[Finding]:
+def _cluster_findings(pools: list[tuple[Object, Place]], since: str, *, has_class: bool) -> Iterator[Finding]:
     names = list(dict.fromkeys(pool.name for pool, _ in pools))
     if len(names) < 2:
         return

@@ -60,17 +60,17 @@ def plaintext(tree: Tree) -> Iterator[Finding]:
     secrets = {item.path for item in tree.written if item.kind == "Secret"}
     for document in (*tree.documents, *_outside_kustomizations(tree)):
         for entry in normal(document).items("secretGenerator"):
-            yield from _generated(tree, entry, f"secretGenerator {entry.text('name')}", seen, secrets)
+            yield from _check_generator(tree, entry, f"secretGenerator {entry.text('name')}", seen, secrets)
     for item in tree.written:
         if (item.kind, item.group) == KSOPS or (item.kind, item.version) == ("SecretGenerator", "builtin"):
-            yield from _generated(tree, item.root, str(item), seen, secrets)
-        yield from _secret(tree, item, seen, written=True)
+            yield from _check_generator(tree, item.root, str(item), seen, secrets)
+        yield from _check_secret(tree, item, seen, written=True)
     for _, item in tree.applied:  # catches values added by patches
         if not tree.charts.is_template(item.path):
-            yield from _secret(tree, item, seen, written=False)
+            yield from _check_secret(tree, item, seen, written=False)
     for path in sorted(tree.templates):
         for item in secrets_in(tree.sources.text(path) or "", path):
-            yield from _secret(tree, item, seen, written=False)
+            yield from _check_secret(tree, item, seen, written=False)
 
 
 def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
@@ -83,19 +83,22 @@ def _outside_kustomizations(tree: Tree) -> Iterator[Node]:
             yield kustomization
 
 
-def _secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Iterator[Finding]:
-    """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported."""
+def _check_secret(tree: Tree, item: Object, seen: set[Place], *, written: bool) -> Iterator[Finding]:
+    """Yield an error if a Secret has plaintext values. `seen` holds the locations that are already reported.
+
+    `written` is true if the Secret is taken straight from its file, so that encrypting that file can be suggested.
+    """
     if item.kind != "Secret" or item.group:
         return
-    new = [(key, place) for key, place in _open_keys(item) if place not in seen and tree.is_open(place.path)]
+    new = [(key, place) for key, place in _plaintext_keys(item) if place not in seen and tree.is_open(place.path)]
     seen |= {place for _, place in new}
     if new:
         _, place = new[0]
         text = f"{', '.join(key for key, _ in new)} {MUST}"
-        yield finding("plaintext-secret", item, place, text, next=_encrypt(item, place) if written else "")
+        yield finding("plaintext-secret", item, place, text, next=_encrypt_command(item, place) if written else "")
 
 
-def _encrypt(item: Object, place: Place) -> str:
+def _encrypt_command(item: Object, place: Place) -> str:
     """Return the shell command with which a user can encrypt the Secret's file.
 
     sops cannot encrypt a file that is already partly encrypted. For such a file, the command opens an editor in which
@@ -107,7 +110,7 @@ def _encrypt(item: Object, place: Place) -> str:
     return f"sops --encrypt {KEPT} --in-place {file}"
 
 
-def _open_keys(item: Object) -> Iterator[tuple[str, Place]]:
+def _plaintext_keys(item: Object) -> Iterator[tuple[str, Place]]:
     for part in ("data", "stringData"):
         for key, node in item.root.entries(part).items():
             text = "" if node.value is None else str(node.value)
@@ -127,7 +130,7 @@ def _only_manifests(secret: Node, text: str) -> bool:
         return False
     for manifest in manifests:
         objects = objects_in(manifest)
-        if not objects or any(item.kind == "Secret" and list(_open_keys(item)) for item in objects):
+        if not objects or any(item.kind == "Secret" and list(_plaintext_keys(item)) for item in objects):
             return False
     return bool(manifests)
 
@@ -157,7 +160,8 @@ def _decoded(text: str) -> str:
         return text
 
 
-def _generated(tree: Tree, entry: Node, subject: str, seen: set[Place], reported: set[str]) -> Iterator[Finding]:
+def _check_generator(tree: Tree, entry: Node, subject: str, seen: set[Place], reported: set[str]) -> Iterator[Finding]:
+    """Yield an error for each plaintext literal or file of a generator. `reported` are the files of Secrets."""
     for literal in entry.items("literals"):
         key, _, value = str(literal.value).partition("=")
         seen.add(literal.place)
@@ -174,7 +178,7 @@ def _generated(tree: Tree, entry: Node, subject: str, seen: set[Place], reported
             continue
         if _only_manifests(entry, tree.sources.text(file) or ""):
             continue
-        if _is_in_the_open(tree, file, environment=node in environments):
+        if _has_plaintext(tree, file, environment=node in environments):
             command = f"sops --encrypt --in-place {shell.path(file)}"
             name = str(node.value).rpartition("=")[2]
             yield finding("plaintext-secret", subject, node.place, f"{name} {MUST}", next=command)
@@ -186,8 +190,11 @@ def files_of(entry: Node) -> list[tuple[Node, str]]:
     return [(at, os.path.normpath(f"{folder}/{name}")) for at, _, name in sources(entry)]
 
 
-def _is_in_the_open(tree: Tree, file: str, *, environment: bool) -> bool:
-    """Return whether the file has plaintext secrets in git."""
+def _has_plaintext(tree: Tree, file: str, *, environment: bool) -> bool:
+    """Return whether the file has plaintext secrets in git.
+
+    With `environment`, the file is read as KEY=value lines. Otherwise its whole content is one value.
+    """
     try:
         text = tree.sources.files.text(file)
     except Unreadable:

@@ -28,7 +28,7 @@ ON_DELETE = "rollout strategy is OnDelete: runs skip it, and its machines stay o
 def pools(tree: Tree) -> Iterator[Finding]:
     for applier, item in tree.judged:
         if item.is_pool:
-            yield from _judged(tree, applier, item, item)
+            yield from _pool_findings(tree, applier, item, item)
         elif item.group == CONTROL_PLANE and not item.judged and re.search("ControlPlane(Template)?$", item.kind):
             text = f"{registry.unsupported(item.kind.removesuffix('Template'))}; only the workers are verified"
             yield warning("unread", item, item.place("kind"), text, next="capi-rollout submit --scope workers")
@@ -37,23 +37,23 @@ def pools(tree: Tree) -> Iterator[Finding]:
             yield warning("unread", item, item.place("kind"), text)
         elif item.is_a(CLUSTER):
             for pool in (*deployments(tree, applier, item), *control_plane(tree, applier, item)):
-                yield from _judged(tree, applier, item, pool)
+                yield from _pool_findings(tree, applier, item, pool)
 
 
-def _judged(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
+def _pool_findings(tree: Tree, applier: Applier, item: Object, pool: Object) -> Iterator[Finding]:
     """Yield findings about a pool's rollout strategy and size.
 
     Pools that are exempt from the gate are checked only for malformed fields. A MachineDeployment's OnDelete strategy
     is a warning in enforce mode, and an error otherwise.
     """
-    for problem in _pool(pool):
+    for problem in _check_manifest(pool):
         if problem.rule == "malformed" or not is_exempt(tree, applier, item, pool):
             accepted = problem.rule == "strategy" and pool.is_a(MACHINE_DEPLOYMENT) and gated(tree, applier, item)
             on_delete = accepted and written(pool).strategy.type == "OnDelete"
             yield replace(problem, level=Level.WARNING, text=ON_DELETE) if on_delete else problem
 
 
-def _pool(item: Object) -> Iterator[Finding]:
+def _check_manifest(item: Object) -> Iterator[Finding]:
     versions = registry.POOL_KINDS[item.kind].versions
     if item.version not in versions:
         expected = " or ".join(versions)

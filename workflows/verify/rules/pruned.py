@@ -19,6 +19,7 @@ UNKNOWN = "which this tree does not show"
 
 
 def pruned(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Warn about each Cluster or pool that the change drops from an applier that prunes automatically."""
     for applier, item, by in dropped(tree, before):
         if applier.reached is not tree.reached or fate(item, applier.by, by) is not Fate.DELETED:
             continue

@@ -30,6 +30,7 @@ class Reference:
     name: str
 
     def means(self, item: Object) -> bool:
+        """Return whether this reference points to the object."""
         return self.is_kind_of(item) and item.name == self.name and same_namespace(self.namespace, item.namespace)
 
     def is_kind_of(self, item: Object) -> bool:
@@ -44,10 +45,10 @@ def references_of(item: Object) -> Iterator[Reference]:
         spec = ("spec",) if item.kind == "Machine" else TEMPLATE
         yield from _reference(item, *spec, "bootstrap", "configRef")
         yield from _reference(item, *spec, "infrastructureRef")
-        yield from _cluster_of(item)
+        yield from _cluster_references(item)
     elif item.adapter:
         yield from _reference(item, *item.adapter.infrastructure_path)
-        yield from _cluster_of(item)
+        yield from _cluster_references(item)
     elif item.is_a(CLUSTER):
         yield from _reference(item, "spec", "controlPlaneRef")
         yield from _reference(item, "spec", "infrastructureRef")
@@ -88,7 +89,7 @@ def inline_templates_of(cluster_class: Object) -> dict[tuple[str, str], object]:
 
 
 def _template_paths(cluster_class: Object) -> dict[tuple[str, str], tuple[str | int, ...]]:
-    """v1beta1 nests a pool's templates one level deeper."""
+    """Return where a ClusterClass has each template. v1beta1 nests a pool's templates one level deeper."""
     paths: dict[tuple[str, str], tuple[str | int, ...]] = {
         ("", "infrastructure"): ("spec", "infrastructure"),
         ("", "controlPlane"): ("spec", "controlPlane"),
@@ -115,7 +116,7 @@ def cluster_of(item: Object) -> str:
     return item.root.text("spec", "clusterName") or item.label(CLUSTER_LABEL)
 
 
-def _cluster_of(item: Object) -> Iterator[Reference]:
+def _cluster_references(item: Object) -> Iterator[Reference]:
     """Yield one reference for each distinct Cluster name in the object."""
     seen = {""}
     for path in (("spec", "clusterName"), (*TEMPLATE, "clusterName"), ("metadata", "labels", CLUSTER_LABEL)):
@@ -147,10 +148,10 @@ def references(tree: Tree) -> Iterator[Finding]:
         for item in applier.objects:
             for reference in references_of(item):
                 if not tree.meant(applier, reference.name, reference.means):
-                    yield replace(_dangling(tree, reference), missing=reference.kind)
+                    yield replace(_dangling_finding(tree, reference), missing=reference.kind)
 
 
-def _dangling(tree: Tree, reference: Reference) -> Finding:
+def _dangling_finding(tree: Tree, reference: Reference) -> Finding:
     if unapplied := next((item for _, item in tree.applied if reference.means(item)), None):
         where = f"{unapplied.root.place.path}:{unapplied.root.place.line}"
         text = f"refers to {reference}, which is in {where}, but nothing in this tree applies it"

@@ -22,7 +22,11 @@ def rejected(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def endless(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
-    """Yield each new empty list in a Talos control plane. Its machines' TalosConfigs lose it, so none ever matches."""
+    """Yield an error for each new empty list in the configuration of a Talos control plane.
+
+    The list is dropped when a machine's TalosConfig is stored. The provider then finds that the new machine differs
+    from the control plane, and replaces it again, without end.
+    """
     for (_, item), (_, old) in both(tree, before):
         if not item.adapter or not item.adapter.uses_talos:
             continue

@@ -23,6 +23,7 @@ _KEYS = ("enforce", "protect", "tryHooks", "storage", "checks", *(f"precondition
 
 
 def dropped(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
+    """Warn about each cluster with a safeguard that was on before the change, and whose key is now missing."""
     earlier = {(entry.file.place.path, str(entry)): entry for entry in entries_in(before.documents)}
     for entry in entries_in(tree.documents):
         old = earlier.get((entry.file.place.path, str(entry)))
@@ -34,7 +35,10 @@ def dropped(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def unset(tree: Tree) -> Iterator[str]:
-    """Yield notes, and not findings: the config files of earlier releases lack these keys."""
+    """Yield a note on the important safeguards that the config file does not mention.
+
+    These are not findings, because a valid config file of an earlier release lacks the keys too.
+    """
     clusters: dict[str, list[str]] = {}
     for entry in entries_in(tree.documents):
         expected = _EXPECTED if entry.enables("enforce") else ("enforce",)

@@ -1,4 +1,9 @@
-"""Check that the tool that applies each encrypted Secret also decrypts it."""
+"""Check that the tool that applies each encrypted Secret also decrypts it.
+
+A Secret that sops has encrypted needs one of two setups. Flux decrypts it if the Kustomization has
+`decryption.provider: sops`. Argo CD decrypts nothing itself, so the file must be listed in a generator of the kustomize
+plugin ksops, and Argo CD must run kustomize with plugins enabled.
+"""
 
 from collections.abc import Iterator
 
@@ -25,9 +30,9 @@ def build(tree: Tree) -> Iterator[Finding]:
             named_folders |= applier.kustomized
     for applier in tree.subjects:
         for generator in applier.generators:
-            yield from _generator(tree, applier, generator)
+            yield from _check_ksops_generator(tree, applier, generator)
         # A folder that Argo CD or Flux applies is judged by their settings, whatever else includes it.
-        yield from _generated(tree, applier, set() if applier.by else named_folders)
+        yield from _check_secret_generators(tree, applier, set() if applier.by else named_folders)
 
 
 def _outside_generators(tree: Tree) -> Iterator[Finding]:
@@ -50,7 +55,7 @@ def _outside_generators(tree: Tree) -> Iterator[Finding]:
             yield finding("secret-build", item, item.root.place, text)
 
 
-def _generated(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
+def _check_secret_generators(tree: Tree, applier: Applier, skipped: set[str]) -> Iterator[Finding]:
     """Yield a finding for each encrypted file that a secretGenerator reads without it being decrypted first.
 
     Only Flux can decrypt such files.
@@ -92,7 +97,7 @@ def _not_decrypted(judged: set[Applier], item: Object, appliers: list[Applier]) 
             yield finding("secret-build", by, by.place("spec", "decryption"), text)
 
 
-def _generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[Finding]:
+def _check_ksops_generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[Finding]:
     for entry, path in encrypted_files(generator):
         if tree.sources.text(path) is None:
             yield finding("secret-build", generator, entry.place, f"lists {entry.value}, which does not exist")
@@ -101,10 +106,10 @@ def _generator(tree: Tree, applier: Applier, generator: Object) -> Iterator[Find
         yield finding("secret-build", generator, generator.root.place, text)
     elif EXEC in generator.root.entries("metadata", "annotations"):
         folder = next(build.folder for build in applier.builds if generator in build.generators)
-        yield from _build_options(tree, applier, generator, folder)
+        yield from _check_build_options(tree, applier, generator, folder)
 
 
-def _build_options(tree: Tree, applier: Applier, generator: Object, folder: str) -> Iterator[Finding]:
+def _check_build_options(tree: Tree, applier: Applier, generator: Object, folder: str) -> Iterator[Finding]:
     flags = " ".join(FLAGS)
     command = f"kustomize build {flags} {shell.path(folder)} | grep -A3 'kind: Secret'"
     for argo_cd in tree.argo_cds.of(applier, generator):

@@ -1,4 +1,10 @@
-"""Give the rules of `guards.judge` the pools of a repository, and turn their findings into those of `verify`."""
+"""Give the rules of `guards.judge` the pools of a repository, and turn their findings into those of `verify`.
+
+Those rules ask whether the next machine of a pool would work: whether its Talos patches apply, for example. Their input
+is a `Successor`, which consists of `Part`s: the specs of the pool, of its templates and of its possible Servers.
+`Means` are the tools that the rules may use, such as talosctl. This module assembles that input from manifests, and
+traces each problem back to the object that supplied the faulty part.
+"""
 
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -66,6 +72,7 @@ def steps(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
 
 
 def _chains_upgrades(of_class: Object | None) -> bool:
+    """Return whether the ClusterClass lets Cluster API upgrade through several minor versions in turn."""
     return bool(of_class and (of_class.root.at("spec", "kubernetesVersions") or of_class.root.at("spec", "upgrade")))
 
 
@@ -80,11 +87,11 @@ def _means(tree: Tree) -> Iterator[Means]:
     with ExitStack() as stack:
         program = None
         with suppress(talosctl.Unavailable):
-            program = _in_time(stack.enter_context(talosctl.session()))
+            program = _with_deadline(stack.enter_context(talosctl.session()))
         yield Means(documents, program, unfinished=True, kept=tree.verdicts)
 
 
-def _in_time(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
+def _with_deadline(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
     deadline = time.monotonic() + TALOSCTL_SECONDS
 
     def get() -> talosctl.Talosctl:
@@ -97,12 +104,14 @@ def _in_time(program: talosctl.Talosctl) -> Callable[[], talosctl.Talosctl]:
 
 @dataclass
 class _Reader:
+    """Builds the successors of a tree's pools, and remembers which object each of their parts came from."""
+
     tree: Tree
     means: Means
     _owners: dict[int, tuple[Part, Object]] = field(default_factory=dict)
     """The object of each Part, by the Part's identity."""
     _used: set[int] = field(default_factory=set)
-    _fit: set[int] = field(default_factory=set)
+    _usable_servers: set[int] = field(default_factory=set)
     """The Servers whose patches work for some pool that may be given them."""
 
     def find_servers_that_fit(self, successors: Iterable[Successor]) -> None:
@@ -111,7 +120,9 @@ class _Reader:
                 continue
             problems = judge(successor, talos.RULES)
             broken = {id(problem.of) for _, problem in problems if problem.level is findings.Level.ERROR}
-            self._fit |= {id(self._owner(server)) for server in successor.servers if id(server) not in broken}
+            self._usable_servers |= {
+                id(self._owner(server)) for server in successor.servers if id(server) not in broken
+            }
 
     def _owner(self, part: Part) -> Object:
         return self._owners[id(part)][1]
@@ -124,7 +135,7 @@ class _Reader:
                 waivers = self._waivers(applier, item) if problem.level is findings.Level.ERROR else []
                 level, text = findings.offline(rule, problem, waivers)
                 # A Server that suits another pool may never be given to this one.
-                may_be_spared = not problem.of.certain and id(self._owner(problem.of)) in self._fit
+                may_be_spared = not problem.of.certain and id(self._owner(problem.of)) in self._usable_servers
                 if level is findings.Level.ERROR and may_be_spared:
                     level = findings.Level.WARNING
                     text = f"if {item.kind} {item.name} is given it: {problem.text}"
@@ -137,13 +148,13 @@ class _Reader:
     def successors(self, applier: Applier, item: Object) -> Iterator[Successor]:
         """Yield the next machine of each pool that the object defines."""
         if item.is_a(CLUSTER):
-            yield from self._of_topology(applier, item)
+            yield from self._topology_successors(applier, item)
         elif item.is_a(MACHINE_DEPLOYMENT):
             machine = self._successor(
                 applier, item, (*TEMPLATE, "version"), references_of(item), is_control_plane=False
             )
             skipped = skipped_checks(item.plain) if item.root.text("metadata", "annotations", SKIP_CHECKS) else ()
-            above = None if item.is_empty else self._above(applier, item)
+            above = None if item.is_empty else self._control_plane_of(applier, item)
             yield replace(machine, skipped_checks=skipped, control_plane=above)
         elif item.is_control_plane:
             path = item.adapter.version_path if item.adapter else ("spec", "version")
@@ -168,7 +179,7 @@ class _Reader:
             machine = Successor(part, False, none, "TalosConfig", means=self.means)
             yield replace(machine, servers=(part,)) if item.kind == "Server" else replace(machine, server_class=part)
 
-    def _of_topology(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
+    def _topology_successors(self, applier: Applier, cluster: Object) -> Iterator[Successor]:
         if cluster.root.at(*topology.TOPOLOGY) is None:
             return
         of_class = topology.class_of(self.tree, applier, cluster)
@@ -244,12 +255,12 @@ class _Reader:
     def _cluster_name(self, applier: Applier, item: Object) -> str:
         return item.name if item.is_a(CLUSTER) else cluster_of_control_plane(self.tree, applier, item)
 
-    def _above(self, applier: Applier, workers: Object) -> Successor | None:
+    def _control_plane_of(self, applier: Applier, workers: Object) -> Successor | None:
         """Return the control plane of a MachineDeployment's cluster, unless several objects may be meant."""
         cluster = self._cluster(applier, workers)
         named = cluster.root.text("spec", "controlPlaneRef", "name") if cluster else ""
         candidates = self.tree.meant(applier, named, lambda item: item.adapter is not None) if named else []
-        candidates = candidates or self.tree.around(applier, _labelled).get(cluster_of(workers) or "\0", [])
+        candidates = candidates or self.tree.around(applier, _cluster_label).get(cluster_of(workers) or "\0", [])
         candidates = [(by, item) for by, item in candidates if same_namespace(item.namespace, workers.namespace)]
         candidates = closest(applier, candidates)
         if len(candidates) != 1:
@@ -281,7 +292,7 @@ def _bootstrap(template: Object | None) -> tuple[str, Node] | None:
     return ("KubeadmConfig", spec) if spec else None
 
 
-def _labelled(item: Object) -> str:
+def _cluster_label(item: Object) -> str:
     return cluster_of(item) if item.adapter else ""
 
 

@@ -12,7 +12,11 @@ from workflows.verify.tree import Tree
 
 
 def servers(tree: Tree, applier: Applier, template: Part, of_class: Part | None) -> Iterator[tuple[Object, bool]]:
-    """Yield the Servers that a pool may be given, each with whether that is certain. Labels may be set outside git."""
+    """Yield the Servers that a pool may be given, each with whether the pool certainly selects it.
+
+    `of_class` is the template's ServerClass. A Server that lacks a selected label is still a candidate, because the
+    label may be set outside git.
+    """
     pinned = template.spec.text("serverRef", "name")
     wanted = of_class.spec.entries("selector", "matchLabels") if of_class else {}
     has_more = of_class and (of_class.spec.at("selector", "matchExpressions") or of_class.spec.entries("qualifiers"))

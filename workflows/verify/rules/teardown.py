@@ -1,4 +1,7 @@
-"""The `verify` rule against a commit that removes machines through their Namespace, a CRD or a lost protection."""
+"""The `verify` rule against a commit that removes machines through their Namespace, a CRD or a lost protection.
+
+Such a removal is called a teardown. The module `losses` finds them, and this module words the findings.
+"""
 
 from collections.abc import Iterator
 
@@ -25,13 +28,16 @@ def teardown(tree: Tree, before: Tree, since: str) -> Iterator[Finding]:
                 continue
             reported.add(cluster)
         place = removal.by.place(*PRUNES.get(removal.by.kind, ())) if removal.by else removal.item.place()
-        text = f"{_cause(removal)} would delete the machines of Cluster {few(names)} at once. {_way_out(removal)}"
+        text = f"{_cause(removal)} would delete the machines of Cluster {few(names)} at once. {_remedy(removal)}"
         report = finding if removal.fate is Fate.DELETED else warning
         yield report(RULE, removal.item, place, text, next=diff(since, removal.item.place()))
 
 
 def _precedence(removal: Teardown) -> tuple[bool, bool]:
-    """Only a cluster's first teardown is reported, so errors precede warnings, and a Cluster its control plane."""
+    """Return a sort key that puts errors before warnings, and a Cluster before its control plane.
+
+    The order matters because only the first teardown of each cluster is reported.
+    """
     return removal.fate is not Fate.DELETED, removal.item.is_control_plane
 
 
@@ -45,7 +51,7 @@ def _cause(removal: Teardown) -> str:
     return f"leaves {removal.applier.label}{along}, and {how}"
 
 
-def _way_out(removal: Teardown) -> str:
+def _remedy(removal: Teardown) -> str:
     kinds = [removal.applier.by.kind] if removal.applier.by else ["Application", "Kustomization"]
     marks = " or ".join(f"`{MARKS[kind]}`" for kind in kinds)
     later = "its protection" if has_machines(removal.item) else f"the {removal.item.kind}"

@@ -47,6 +47,7 @@ def pool_class(cluster_class: Object | None, pool: Node) -> Node | None:
 
 
 def there(tree: Tree, applier: Applier, reference: Reference) -> Object | None:
+    """Return the object that a reference points to, or None if the tree does not have it."""
     return next((item for _, item in tree.meant(applier, reference.name, reference.means)), None)
 
 
@@ -110,7 +111,7 @@ def control_plane(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
             strategy = written(NO_SURGE, replicas.place)
     content = _nested(adapter.replicas_path[1:], replicas).value | _nested(adapter.strategy_path[1:], strategy).value
     version = f"{adapter.kind.group}/{adapter.version}"
-    yield _made(cluster, adapter.kind, "control-plane", version, Node(content, replicas.place))
+    yield _stand_in(cluster, adapter.kind, "control-plane", version, Node(content, replicas.place))
 
 
 def _nested(path: tuple[str, ...], content: Node) -> Node:
@@ -144,7 +145,7 @@ def health_checks(tree: Tree, applier: Applier, cluster: Object) -> Iterator[Obj
             check = _health_check(inherited)
         if by and check:
             version = by.root.text("apiVersion")
-            yield _made(cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place))
+            yield _stand_in(cluster, MACHINE_HEALTH_CHECK, name, version, Node(content or check.entries(), check.place))
 
 
 def _health_check(part: Node | None) -> Node | None:
@@ -163,10 +164,10 @@ def deployment(cluster: Object, pool: Node, strategy: Node) -> Object:
     content = _nested(deployment_strategy_path(cluster.version)[1:], strategy)
     replicas = pool.at("replicas") or Node(None, pool.place)
     spec = Node({"replicas": replicas, **content.value}, replicas.place)
-    return _made(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
+    return _stand_in(cluster, MACHINE_DEPLOYMENT, pool.text("name"), cluster.root.text("apiVersion"), spec)
 
 
-def _made(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
+def _stand_in(cluster: Object, kind: Kind, name: str, version: str, spec: Node) -> Object:
     """Return a stand-in for an object that Cluster API creates from the Cluster's topology, such as a
     MachineDeployment.
 

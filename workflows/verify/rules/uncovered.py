@@ -1,4 +1,8 @@
-"""Detect a misspelt cluster name or namespace in the config file, which leaves the real cluster without a gate."""
+"""Detect a misspelt cluster name or namespace in the config file, which leaves the real cluster without a gate.
+
+An entry is an item of `clusters` in `rollout.yaml`. An entry without a Cluster is normal, and so is a Cluster without
+an entry. Only both together suggest a typo.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -18,6 +22,8 @@ from workflows.verify.tree import PLACEHOLDER, Tree
 
 
 class Named(NamedTuple):
+    """The namespace and name of a cluster. An empty namespace matches any."""
+
     namespace: str
     name: str
 
@@ -47,7 +53,7 @@ def misnamed(tree: Tree) -> Iterator[Finding]:
             f"correct the {key}, or add an entry"
         )
         has_variable = any(PLACEHOLDER in name or "{{" in name for name in map(str, uncovered))
-        is_unsure = has_variable or _may_hide(tree, wanted.name)
+        is_unsure = has_variable or _may_be_in_unread_source(tree, wanted.name)
         if is_unsure:
             text += ", unless it comes from a source that is not read"
         export = f"{edit(place)} && {export_of(place.path)}"
@@ -65,7 +71,7 @@ def _clusters(tree: Tree) -> Iterator[tuple[Named, bool]]:
             yield Named(item.namespace or applier.namespace, name), applier.reached
 
 
-def _may_hide(tree: Tree, name: str) -> bool:
+def _may_be_in_unread_source(tree: Tree, name: str) -> bool:
     """Return whether the cluster may come from something that was not read.
 
     A chart is taken to make it only if its files, values or release have that name. Any other source may.
@@ -77,11 +83,11 @@ def _may_hide(tree: Tree, name: str) -> bool:
         or any(not source.is_chart for source in tree.elsewhere)
         or any(name in (tree.sources.text(path) or name) for path in tree.sources.problems)
         or any(item.kind == "GitRepo" or name in repr((item.name, inputs_of(tree, item))) for item in others)
-        or any(_may_make(tree, applier, name) for applier in tree.appliers)
+        or any(_may_create_cluster(tree, applier, name) for applier in tree.appliers)
     )
 
 
-def _may_make(tree: Tree, applier: Applier, name: str) -> bool:
+def _may_create_cluster(tree: Tree, applier: Applier, name: str) -> bool:
     has_error = any(problem.level is Level.ERROR for problem in applier.problems)
     if has_error or any(build.remote for build in applier.builds):
         return True

@@ -17,7 +17,7 @@ from workflows.verify.rules.pairs import depends, number, pairs, wave
 from workflows.verify.tree import Applied, Tree
 
 
-def _why(then: Object) -> str:
+def _reason(then: Object) -> str:
     if then.adapter:
         return "its change starts the run, which must find the workers' objects applied"
     return "its machines are made from that template"
@@ -30,15 +30,15 @@ def waves(tree: Tree) -> Iterator[Finding]:
             text = f"sync wave is {written.value!r}, must be a whole number in quotes"
             yield finding("waves", item, written.place, text)
     for first, then in pairs(tree):
-        yield from _in_order(tree, first, then)
+        yield from _check_order(tree, first, then)
 
 
-def _in_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
-    (of_first, earlier), (of_then, later) = first, then
-    if of_first.by_flux and of_then.by_flux:
+def _check_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
+    (first_applier, earlier), (then_applier, later) = first, then
+    if first_applier.by_flux and then_applier.by_flux:
         yield from _flux_order(tree, first, then)
-    elif of_first is not of_then:
-        yield _apart(first, then)
+    elif first_applier is not then_applier:
+        yield _separate_appliers_warning(first, then)
     else:
         yield from _wave_order(earlier, later)
 
@@ -49,20 +49,20 @@ def _wave_order(first: Object, then: Object) -> Iterator[Finding]:
     if early is None or late is None or early < late:  # these kinds are unordered within one wave
         return
     if first.annotation(SYNC_WAVE) is None:
-        text = f"has no sync wave, which means 0, must be earlier than {late}, the wave of {then}: {_why(then)}"
+        text = f"has no sync wave, which means 0, must be earlier than {late}, the wave of {then}: {_reason(then)}"
         moves_too = not then.adapter and then.annotation(SYNC_WAVE) is None  # it must precede the control plane
         text += f'; for Argo CD, add the annotation {SYNC_WAVE}: "{late - (2 if moves_too else 1)}" or lower'
         yield finding("waves", first, first.place("metadata", "annotations"), text)
     else:
-        text = f"sync wave is {late}, must be later than {early}, the wave of {first}: {_why(then)}"
+        text = f"sync wave is {late}, must be later than {early}, the wave of {first}: {_reason(then)}"
         yield finding("waves", then, then.place("metadata", "annotations", SYNC_WAVE), text)
 
 
-def _apart(first: Applied, then: Applied) -> Finding:
-    (of_first, earlier), (of_then, later) = first, then
+def _separate_appliers_warning(first: Applied, then: Applied) -> Finding:
+    (first_applier, earlier), (then_applier, later) = first, then
     text = (
-        f"is applied by {_label(of_then)}, and {earlier} by {_label(of_first)}, should be the same: sync waves order "
-        f"nothing between two, and {_why(later)}"
+        f"is applied by {_label(then_applier)}, and {earlier} by {_label(first_applier)}, should be the same: "
+        f"sync waves order nothing between two, and {_reason(later)}"
     )
     return warning("waves", later, later.place("metadata", "annotations", SYNC_WAVE), text)
 
@@ -72,15 +72,15 @@ def _label(applier: Applier) -> str:
 
 
 def _flux_order(tree: Tree, first: Applied, then: Applied) -> Iterator[Finding]:
-    (of_first, earlier), (of_then, later) = first, then
-    if of_first is of_then:
+    (first_applier, earlier), (then_applier, later) = first, then
+    if first_applier is then_applier:
         return
-    assert of_first.by is not None
-    assert of_then.by is not None
-    if depends(tree, of_first, of_then):
-        text = f"waits for {of_then.by.name}, must not: that applies {later}, and {_why(later)}"
-        yield finding("waves", of_first.by, of_first.by.place("spec", "dependsOn"), text)
-    if depends(tree, of_then, of_first):
+    assert first_applier.by is not None
+    assert then_applier.by is not None
+    if depends(tree, first_applier, then_applier):
+        text = f"waits for {then_applier.by.name}, must not: that applies {later}, and {_reason(later)}"
+        yield finding("waves", first_applier.by, first_applier.by.place("spec", "dependsOn"), text)
+    if depends(tree, then_applier, first_applier):
         return
-    text = f"applies {later}, must have {of_first.by.name} in dependsOn, which applies {earlier}: {_why(later)}"
-    yield finding("waves", of_then.by, of_then.by.place("spec", "dependsOn"), text)
+    text = f"applies {later}, must have {first_applier.by.name} in dependsOn, which applies {earlier}: {_reason(later)}"
+    yield finding("waves", then_applier.by, then_applier.by.place("spec", "dependsOn"), text)
