@@ -1,4 +1,9 @@
-"""Which RBAC rules let their holder take over a cluster."""
+"""Which RBAC rules let their holder take over a cluster.
+
+Some rights look narrow but lead to others. For example, whoever may create a pod can mount any Secret of its namespace.
+`connect` asks the operator before it grants such a right. In the patterns below, the core API group is empty, as in
+`/pods`.
+"""
 
 from collections.abc import Iterator
 from fnmatch import fnmatchcase

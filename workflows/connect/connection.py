@@ -1,4 +1,9 @@
-"""Connect a workload cluster, or undo that. Everything is read and agreed to before the first write."""
+"""Connect a workload cluster, or undo that. Everything is read and agreed to before the first write.
+
+Connecting creates ServiceAccounts in the workload cluster, tests their tokens, and stores a kubeconfig for each in the
+management cluster, where the pods of a run can mount it. With `store_only`, the accounts already exist, for example
+through GitOps, and only the kubeconfigs are written.
+"""
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -37,7 +42,7 @@ class Connector:
 
     workload: Workload
     home: str
-    """`argo.namespace`."""
+    """The namespace of the runs (`argo.namespace`), in which the kubeconfigs are stored."""
     agree: Callable[[list[str]], None]
     """Called with the warnings, if there are any. It raises unless the operator accepts them."""
     tell: Callable[[str], None]
@@ -196,7 +201,7 @@ def _require_namespaces(client: Client, names: Iterable[str], where: str) -> Non
                 "Next: create it, or correct its name in the config file",
             ) from None
         except Forbidden:
-            pass  # a write into it would say so too
+            pass  # if the namespace is missing, the first write into it reports that
 
 
 def _require_ours(wanted: Iterable[Object], live: Mapping[Place, Object]) -> None:

@@ -100,7 +100,7 @@ def _namespaces_in_use(client: Client, kind: StorageKind) -> set[str]:
 
 
 def _linstor_namespaces(client: Client) -> set[str]:
-    """Satellites have no namespace, so this finds the controller's Service."""
+    """Return the namespaces of LINSTOR's controller Service. Its satellite objects are cluster-scoped."""
     if not client.list(SIGNS[StorageKind.LINSTOR], "", "", lambda _: None):
         return set()
     namespaces = client.list(SERVICE, "", "app.kubernetes.io/component=linstor-controller", namespace_with_data)

@@ -1,4 +1,9 @@
-"""The accounts' kubeconfigs, and the writes that store them in the Secrets that all clusters share. No I/O."""
+"""The accounts' kubeconfigs, and the writes that store them in the Secrets that all clusters share. No I/O.
+
+Each account has one Secret in the management cluster, with one key for each Cluster. Users may store kubeconfigs there
+too, so `connect` recognizes its own by a comment in the first line. The read-only account's Secret has a second key for
+each Cluster, the mark, which tells runs that the Cluster is connected.
+"""
 
 import base64
 from collections.abc import Iterable, Iterator, Mapping
@@ -43,7 +48,9 @@ class Store:
     """The Secrets in `argo.namespace`, by name, as they concern one Cluster."""
 
     home: str
+    """The namespace of the Secrets."""
     namespace: str
+    """The namespace of the Cluster."""
     cluster: str
     secrets: Mapping[str, Object] = field(repr=False)
 

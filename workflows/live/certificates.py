@@ -1,4 +1,8 @@
-"""The notice that says when the certificates of a held control plane expire."""
+"""The notice that says when the certificates of a held control plane expire.
+
+The kubeadm provider renews a machine's certificates by replacing the machine, which is called a rotation. The gate
+holds a rotation like any other rollout, so the certificates can expire unless a run permits it in time.
+"""
 
 from collections.abc import Iterator
 
@@ -10,6 +14,7 @@ from workflows.live.situation import Situation
 
 
 def expiring_certificates(situation: Situation) -> Iterator[Insight]:
+    """Yield a notice if the gate holds a rotation. Its level rises as the expiry comes closer."""
     rotation = held_rotation(situation.in_run_scope)
     if rotation is None:
         return

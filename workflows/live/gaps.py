@@ -1,4 +1,10 @@
-"""Find the pools of a live Cluster that its gate cannot hold. That needs objects that a run's pods cannot read."""
+"""Find the pools of a live Cluster that its gate cannot hold.
+
+An admission policy can be active and still miss a pool, for example if it was exported for another control-plane
+provider. Such a pool is a gap. `workflows.holding` finds gaps from evidence: the policy, the Machines' annotations and
+the provider's Deployment. This module reads the evidence with the operator's credentials, because a run's pods may not
+read all of it.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -58,6 +64,7 @@ class GapReader:
         return tuple(gaps)
 
     def _subjects(self, snapshot: Snapshot) -> Iterator[Subject]:
+        """Yield every pool of the Cluster, including the unsupported and exempt ones that the snapshot omits."""
         reference = snapshot.cluster.control_plane_ref
         if reference and not snapshot.pools_of(Scope.CONTROL_PLANE):
             providers = dict.fromkeys(adapter.provider for adapter in registry.of_kind(reference.kind))
@@ -78,7 +85,7 @@ class GapReader:
         with self._reading("the admission policy"):
             policy = self.cluster.get(POLICY, "", policy_name(namespace))
             evidence = replace(evidence, policy=read_policy(policy, name))
-            if not self.are_installed:  # the policy knows better than a guess
+            if not self.are_installed:  # local parameters may differ from those that the policy was exported with
                 evidence = Evidence(policy=evidence.policy)
                 provider = next((pool.provider for pool in snapshot.pools if pool.provider), provider)
         with self._reading("MachinePools"):
@@ -109,11 +116,12 @@ class GapReader:
 
     @contextmanager
     def _reading(self, source: str) -> Iterator[None]:
+        """Suppress the API errors of the block. Add `source` to `unread`, unless the object just does not exist."""
         try:
             yield
         except (NotFound, NotServed):
             pass  # MachinePools are optional, and the probe reports a missing policy
-        except KubeError:  # `brake` and `gate open` must work without it
+        except KubeError:  # `brake` and `gate open` must work without this evidence
             self.unread += (source,)
 
 

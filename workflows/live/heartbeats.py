@@ -1,4 +1,8 @@
-"""Read a connected cluster's Node Leases from the operator's machine, to predict what a run would wait for."""
+"""Read a connected cluster's Node Leases from the operator's machine, to predict what a run would wait for.
+
+A kubelet renews its Node's Lease every few seconds. This heartbeat reveals a dead Node sooner than the Machine's Ready
+condition does. A cluster is connected once the `connect` command has stored a kubeconfig for it.
+"""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -28,7 +32,10 @@ class HeartbeatReader:
     _latest: Heartbeats | None = None
 
     def at(self, snapshot: Snapshot) -> Heartbeats | None:
-        """Return None if the cluster is not connected, or if the operator may not read the Secret that says so."""
+        """Return the heartbeats at the time of the snapshot.
+
+        Return None if the cluster is not connected, or if the Secret with the kubeconfigs cannot be read.
+        """
         if self._read_at is None or snapshot.taken_at - self._read_at > GAP:
             self._latest = self._read(snapshot)
             self._read_at = snapshot.taken_at

@@ -88,5 +88,5 @@ def _failed_container(pod: Object) -> str:
 
 
 def _has_not_succeeded(status: Object) -> bool:
-    """After a timeout, the status may still show the container as running."""
+    """Return whether the container has failed, or is still shown as running, as it can be after a timeout."""
     return bool(mapping(status, "state", "terminated").get("exitCode") or mapping(status, "state", "running"))

@@ -1,4 +1,8 @@
-"""The freed hosts that the last run has recorded, compared with the current Machines."""
+"""The freed hosts that the last run has recorded, compared with the current Machines.
+
+A host is freed when its Machine is deleted. Sidero must wipe it before a new Machine can use it, and does so only after
+a reboot. A run records such hosts in its Lease, so they are still known after the run has ended.
+"""
 
 from guards.core.freed import FreedHost
 from guards.core.hosts.tracking import reads_servers
@@ -18,6 +22,7 @@ def freed_hosts(situation: Situation) -> list[FreedHost]:
 
 
 def awaits_a_freed_host(situation: Situation, machine: Machine) -> bool:
+    """Return whether this new machine has no host yet, while a freed Sidero host has not been taken again."""
     is_without_host = phase(machine) is Phase.INSTALLING and not machine.has_host
     return is_without_host and reads_servers(situation.poll) and bool(freed_hosts(situation))
 

@@ -1,4 +1,10 @@
-"""The notices about a rollout that nothing moves: a deadlock, a failed run, a refusal, or no run at all."""
+"""The notices that explain why a rollout stands still.
+
+- `deadlocked`: a rule holds the next machine, and nothing in progress could end that hold.
+- `failed_run`: the last run has failed, and the cause still applies.
+- `refused`: preflight, the first step of a run, would refuse to start.
+- `needs_a_run`: work is pending, but no run is active.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -67,6 +73,7 @@ def deadlocked(situation: Situation) -> Iterator[Insight]:
 
 
 def _would_deadlock(situation: Situation) -> bool:
+    """Return whether a new run would pass preflight, and then have nothing to permit or to wait for."""
     poll = situation.poll
     for pool in poll.snapshot.pools:
         if pool.changed_at and poll.snapshot.server_time - pool.changed_at < IDLE.period:
@@ -89,13 +96,13 @@ def failed_run(situation: Situation) -> Iterator[Insight]:
     if failure is None:
         return
     stopped = failure.result.is_stop and "hook" not in failure.rules
-    verb = "was stopped" if stopped else _verb(failure)
+    verb = "was stopped" if stopped else _failure_verb(failure)
     is_harmless = stopped or failure.exit is Exit.INTERRUPTED
     causes = tuple(printable(cause, 500) for cause in failure.causes[:3])
     rule = "last-run"
     if failure.rules and (failure.needs_commit or not unacknowledged(situation)):
         rule = failure.rules[0]
-    if stopped and len(failure.result.causes) == 1:  # `stopped_rollout` has the rest
+    if stopped and len(failure.result.causes) == 1:  # `stopped_rollout` reports the details of a stop
         yield Insight(level=Level.INFO, rule=rule, what=f"Run {failure.run} was stopped")
         return
     yield Insight(
@@ -104,20 +111,20 @@ def failed_run(situation: Situation) -> Iterator[Insight]:
         what=f"Run {failure.run} {verb}: {'; '.join(causes)}",
         impact=_consequence(situation, failure),
         commands=(_diagnosis_command(situation, failure),),
-        headline=f"The last run {verb}{_gist(situation.poll, failure)}",
+        headline=f"The last run {verb}{_headline_suffix(situation.poll, failure)}",
         details=(f"Run {failure.run} {verb} at {failure.at:%Y-%m-%d %H:%M} UTC", *causes),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         avoid=(NOT_YET,) if failure.needs_commit else (),
     )
 
 
-def _verb(failure: Failure) -> str:
+def _failure_verb(failure: Failure) -> str:
     if failure.exit is Exit.INTERRUPTED:
         return "was interrupted"
     return "was refused" if failure.result.label == Decision.REFUSED else "failed"
 
 
-def _gist(poll: Poll, failure: Failure) -> str:
+def _headline_suffix(poll: Poll, failure: Failure) -> str:
     """Return what follows "The last run failed" in the headline."""
     if "hook" in failure.rules:
         return ": a hook did not succeed"
@@ -154,7 +161,11 @@ def _diagnosis_command(situation: Situation, failure: Failure) -> str:
 
 
 def _failure_remedies(situation: Situation, failure: Failure) -> tuple[Remedy, ...]:
-    """Return the run's own remedies, after the current ones for the machines. A run of an earlier release has none."""
+    """Return the remedies for a failed run.
+
+    Those for the machines' current state come first, followed by those that the run stored when it failed. A run of an
+    earlier release has stored none.
+    """
     stored = failure.remedies(situation.poll)
     command = _diagnosis_command(situation, failure)
     if not can_submit(situation):
@@ -165,7 +176,7 @@ def _failure_remedies(situation: Situation, failure: Failure) -> tuple[Remedy, .
     if "hook" in failure.rules or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored or (inspection("find the cause and fix it", command),)
     current = list(remedies(situation.poll))
-    if _can_move(situation.poll):  # no loss is justified while another run can get on
+    if _can_move(situation.poll):  # another run could make progress, so a risky remedy is not justified
         current = [remedy for remedy in current if remedy.loss is Risk.NOTHING]
     return (*current, *stored)
 
@@ -184,7 +195,7 @@ def refused(situation: Situation) -> Iterator[Insight]:
     shown = _rules_with_other_notices(situation)
     for finding in dict.fromkeys(findings):
         if finding.rule not in shown:
-            yield _refusal(situation, finding)
+            yield _refusal_notice(situation, finding)
 
 
 def _rules_with_other_notices(situation: Situation) -> set[str]:
@@ -197,7 +208,7 @@ def _rules_with_other_notices(situation: Situation) -> set[str]:
     return rules
 
 
-def _refusal(situation: Situation, finding: Finding) -> Insight:
+def _refusal_notice(situation: Situation, finding: Finding) -> Insight:
     impact = "Preflight will refuse a run."
     avoid = not_yet(situation, finding.remedies)
     if finding.rule == "paused":

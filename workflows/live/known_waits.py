@@ -1,7 +1,8 @@
 """What each pending removal waits for, as far as the CLI can know.
 
-The run's own rules decide. What an active run has stored takes precedence, because only its pods evaluate the health
-checks and the precondition probes.
+An active run stores its waits in the Lease. They take precedence, because only the run's pods evaluate the health
+checks and the preconditions. For the other removals, the CLI predicts the waits with the rules that a run uses. If such
+a rule needs a result that the CLI lacks, the wait says that the result is unknown.
 """
 
 from collections.abc import Iterator
@@ -58,7 +59,7 @@ def _unstored_waits(poll: Poll, live: Run | None, stored: list[Wait], permitted:
 
 
 def _delays(wait: Wait) -> bool:
-    """Return whether the wait is a cause. A deadlock only describes the holds."""
+    """Return whether the wait delays a removal. A deadlock is stored as a wait too, but only describes the holds."""
     return wait.rule != "deadlock"
 
 
@@ -77,6 +78,7 @@ def predicted(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
 
 
 def _as_a_run(poll: Poll) -> Poll:
+    """Return the poll as the rules would get it from a run, and not from an observer such as the CLI."""
     return replace(poll, run_state=replace(poll.run_state, observes=False, connected=False))  # the Secret may be unread
 
 

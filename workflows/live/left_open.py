@@ -1,4 +1,10 @@
-"""The notices about a replacement that the last run has left open, and the retries that they offer."""
+"""The notices about a replacement that the last run has left open, and the retries that they offer.
+
+If a run ends between a machine's removal and its successor's last hook or check, the replacement stays open. Usually
+the next run closes it. If the successor is faulty, the operator needs a retry: a run that replaces the successor again.
+After a bad commit has been reverted, a retry can be the only way to bring that machine back to the earlier spec, and is
+then said to finish the revert.
+"""
 
 from collections.abc import Iterator
 
@@ -23,7 +29,10 @@ from workflows.live.situation import Situation
 
 
 def left_open(situation: Situation, record: Replacement, start: tuple[Remedy, ...]) -> Insight:
-    """Return the notice for an open replacement. `start` has the run that closes it, if that is to be advised."""
+    """Return the notice for an open replacement.
+
+    `start` holds the remedy that submits a run. It is empty if this notice should not advise a run.
+    """
     poll = situation.poll
     message = describe(record)
     if host := _awaited_host(situation, record):
@@ -82,7 +91,10 @@ def _unclosed_replacement(situation: Situation, record: Replacement, start: tupl
 
 
 def unfinished_revert(situation: Situation) -> Iterator[Insight]:
-    """Warn of a successor that only a retry takes back to the earlier spec. An active run has that in its wait."""
+    """Warn of each successor that only a retry can take back to the earlier spec.
+
+    Yield nothing while a run is active, because the run offers the retry itself.
+    """
     if situation.live:
         return
     for record in replacements_of(situation):
@@ -93,6 +105,7 @@ def unfinished_revert(situation: Situation) -> Iterator[Insight]:
 
 
 def _retries(situation: Situation, record: Replacement) -> tuple[Remedy, ...]:
+    """Return the retries to offer. They lead the advice only if nothing else is worth trying or fixing first."""
     if not _may_need_a_retry(situation, record):
         return ()
     retries = retry_runs(situation.poll, [record])

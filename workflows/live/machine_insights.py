@@ -1,4 +1,4 @@
-"""The notices about single machines: one that does not go, is down with data, or is late."""
+"""The notices about single machines: a stuck deletion, a machine that is down with data, and a slow machine."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -24,6 +24,7 @@ from workflows.live.stopped import stopped_rollout
 
 
 def held_deletions(situation: Situation) -> list[Finding]:
+    """Return the findings about Machine deletions that an operator can do something about."""
     return [finding for finding in deletion_findings(situation.poll) if finding.remedies]
 
 
@@ -31,16 +32,19 @@ def stuck_deletions(situation: Situation) -> Iterator[Insight]:
     for finding in held_deletions(situation):
         impact = "The rollout cannot continue until that is resolved."
         avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
-        stuck: dict[str, object] = {}
+        extra_fields: dict[str, object] = {}
         if finding.gist:
             machines = {machine.name: machine for machine in situation.poll.snapshot.machines}
-            stuck["headline"] = f"The deletion of {finding.machine} does not end"
-            stuck["since"] = machines[finding.machine].deleting_since
-        yield notice(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,), **stuck)
+            extra_fields["headline"] = f"The deletion of {finding.machine} does not end"
+            extra_fields["since"] = machines[finding.machine].deleting_since
+        yield notice(Level.WARNING, finding, machine=finding.machine, impact=impact, avoid=(avoid,), **extra_fields)
 
 
 def last_copies(situation: Situation) -> Iterator[Insight]:
-    """Warn of the machines that are down, and that no run removes without their names."""
+    """Warn of the machines that are down and may hold the last copy of some data.
+
+    A run removes such a machine only if the operator names it.
+    """
     down = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
     if down and not situation.live:
         yield Insight(
@@ -72,8 +76,8 @@ def late_machines(situation: Situation) -> Iterator[Insight]:
 def _delay_notice(situation: Situation, machine: Machine, lateness: Delay, usual: timedelta | None) -> Insight:
     poll = situation.poll
     # An old machine is not starting, and neither is one whose kubelet has stopped reporting.
-    has_run = machine.outdated or machine.node_ready is Ready.UNKNOWN
-    if lateness is Delay.SLOW and has_run and phase(machine) is Phase.NOT_READY:
+    was_running = machine.outdated or machine.node_ready is Ready.UNKNOWN
+    if lateness is Delay.SLOW and was_running and phase(machine) is Phase.NOT_READY:
         summary = headline = f"{machine.name} is {Phase.NOT_READY}"
     else:
         comparison = f", usually {format_duration(usual)}" if usual else ""

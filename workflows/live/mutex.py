@@ -1,4 +1,8 @@
-"""Name a Workflow that holds a cluster's mutex and is no run, such as a user's firmware job."""
+"""Report a Workflow other than a run that holds a cluster's mutex.
+
+An Argo mutex lets a cluster have one run at a time. Users can take the same mutex in their own Workflows, such as a
+firmware update, and a run then stays Pending until that Workflow ends.
+"""
 
 from collections.abc import Iterator
 
@@ -16,7 +20,7 @@ UNFINISHED = "workflows.argoproj.io/completed=false"
 
 
 def holder_of_queued_run(situation: Situation) -> Iterator[Insight]:
-    """Yield a notice if the next run waits for the mutex. A run that held it would be the active one."""
+    """Yield a notice that names the mutex's holder if the next run is waiting for the mutex."""
     run = situation.live
     if run and run.phase == "Pending" and run.behind:
         yield _notice(run.behind, f"run {run.name} waits for it")

@@ -21,6 +21,7 @@ def runs_command(verb: str, situation: Situation, *flags: str) -> str:
 
 
 def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
+    """Return the `submit` command for this Cluster, with `--acknowledge` if an earlier failure requires it."""
     flags = []
     if scope is not Scope.ALL:
         flags.append(f"--scope {scope}")
@@ -30,7 +31,10 @@ def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
 
 
 def continue_command(situation: Situation) -> str:
-    """Return the command that continues a stopped rollout. It takes no workers that the request has left out."""
+    """Return the command that continues a stopped rollout.
+
+    If only the control plane was requested and it is unfinished, the command does not add the workers.
+    """
     request = situation.record.request
     if (
         request

@@ -1,4 +1,9 @@
-"""Estimate from the Machines whether etcd has lost quorum. The CLI cannot ask etcd."""
+"""Estimate from the Machines whether etcd has lost quorum. The CLI cannot ask etcd.
+
+etcd needs a majority of its members. Each control-plane Machine that has joined counts as a member, and its conditions
+tell whether it is down. Losing quorum also takes down the API server from which those conditions come. So an
+unreachable cluster counts as a sign too, if a member was already missing and no other could be spared.
+"""
 
 from collections.abc import Iterator
 from datetime import timedelta

@@ -178,6 +178,7 @@ def read_run(workflow: Object) -> Run:
 
 
 def _is_void(workflow: Object, steps: list[Step]) -> bool:
+    """Return whether the run did nothing, because it was stopped before its first step or superseded in it."""
     if not steps:
         return bool(text(workflow, "spec", "shutdown"))
     return [step.decision for step in steps if step.phase == "Succeeded"] == [Decision.SUPERSEDED]
@@ -210,6 +211,7 @@ def _last_activity(steps: list[Step]) -> datetime | None:
 
 
 def _is_blocked(node: Object) -> bool:
+    """Return whether an Argo node is Pending for another reason than a queue or the normal start of its pod."""
     pending = text(node, "phase") == "Pending" and text(node, "templateName") not in QUEUES
     return pending and text(node, "message") not in ("", *STARTING)
 
@@ -235,6 +237,7 @@ def _creator(workflow: Object) -> str:
 
 
 def _parameters(workflow: Object) -> Iterator[tuple[str, str]]:
+    """Yield the template's defaults and then the run's arguments, so that the arguments win in a dict."""
     for root in (("status", "storedWorkflowTemplateSpec"), ("spec",)):
         for row in items(workflow, *root, "arguments", "parameters"):
             yield text(row, "name"), text(row, "value")

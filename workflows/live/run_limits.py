@@ -21,22 +21,26 @@ def run_limits(situation: Situation, deadline: timedelta | None = None) -> Itera
 
 
 def _findings(situation: Situation, deadline: timedelta | None = None) -> Iterator[Finding]:
-    """`deadline` applies if the steps enforce none. It defaults to that of the installed WorkflowTemplate."""
+    """Yield a finding for each limit that the rest of the rollout would exceed.
+
+    The time limit is the first that is set of: the run parameter `deadline`, the argument `deadline`, and the deadline
+    of the installed WorkflowTemplate.
+    """
     poll = replace(situation.in_run_scope, run_state=with_history(situation.poll.run_state, situation.lease_state))
     snapshot = poll.snapshot
     run = situation.live
     progress = situation.lease_state.progress
-    used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
-    done = 0
+    time_used = snapshot.server_time - run.began_at if run and run.began_at else timedelta(0)
+    machines_replaced = 0
     if run and progress and situation.lease_state.progress_run == run.uid:
-        used -= progress.waited  # deliberate waits do not count against the deadline
+        time_used -= progress.waited  # deliberate waits do not count against the deadline
         if progress.waiting_since:
-            used -= snapshot.taken_at - progress.waiting_since
-        done = progress.replaced
-    left = time_left(situation.in_run_scope, situation.usual)
-    limit = poll.parameters.deadline or deadline or situation.mode.deadline
-    yield from past_the_deadline(poll, limit, used, left.time if left else None)
-    yield from fills_the_workflow(poll, done)
+            time_used -= snapshot.taken_at - progress.waiting_since
+        machines_replaced = progress.replaced
+    estimate = time_left(situation.in_run_scope, situation.usual)
+    time_limit = poll.parameters.deadline or deadline or situation.mode.deadline
+    yield from past_the_deadline(poll, time_limit, time_used, estimate.time if estimate else None)
+    yield from fills_the_workflow(poll, machines_replaced)
 
 
 def _capitalized(text: str) -> str:

@@ -1,4 +1,9 @@
-"""Reconstruct a run's state and parameters, so that the CLI applies the rules as that run does."""
+"""Reconstruct a run's state and parameters, so that the CLI applies the rules as that run does.
+
+The rules depend on what a run remembers, such as how long it has waited. A run also pins each pool: it saves the spec
+that the pool had at the start, to detect later changes. The CLI may start in the middle of a rollout, so it takes this
+state from the Lease where possible, and otherwise from the current snapshot.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -31,19 +36,19 @@ def initial_state(
 
 
 def with_baselines(run_state: RunState, snapshot: Snapshot, parameters: Parameters, *, first: bool) -> RunState:
-    """Return the run state with each pool's current spec saved as the baseline for detecting spec changes.
+    """Return the run state with each pool pinned to its current spec.
 
-    This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. The baseline is updated
-    only once all replicas are Ready. Until then, the added machines may be down.
+    This lets the CLI keep watching after a pool is added or scaled up, which a run does not do. A pin is updated only
+    once all replicas are Ready. Until then, the added machines may be down.
 
-    At the `first` poll, every pool without a baseline gets one at once. Otherwise a pool that the last run did not
-    cover would appear newly added.
+    At the `first` poll, every pool without a pin gets one at once. Otherwise a pool that the last run did not cover
+    would appear newly added.
     """
     if first:
         pins = advance(RunState(started_at=snapshot.taken_at), snapshot, parameters).run_state.pinned
         return replace(run_state, pinned={**pins, **run_state.pinned})
-    baselines = {pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _is_complete(pool, snapshot)}
-    return replace(run_state, pinned={**run_state.pinned, **baselines})
+    new_pins = {pool.uid: replace(pin(pool), idle=True) for pool in snapshot.pools if _is_complete(pool, snapshot)}
+    return replace(run_state, pinned={**run_state.pinned, **new_pins})
 
 
 def _is_complete(pool: Pool, snapshot: Snapshot) -> bool:
@@ -59,8 +64,8 @@ def with_templates(run_state: RunState, snapshot: Snapshot, lease_state: LeaseSt
         return run_state
     templates = {pool.uid: pool.template for pool in snapshot.pools}
     if run and run.live and lease_state.progress and is_under_way(lease_state, run.uid):
-        templates |= {uid: baseline.template for uid, baseline in lease_state.progress.pinned.items()}
-    pins = {uid: replace(baseline, template=templates.get(uid, "")) for uid, baseline in run_state.pinned.items()}
+        templates |= {uid: pool_pin.template for uid, pool_pin in lease_state.progress.pinned.items()}
+    pins = {uid: replace(pool_pin, template=templates.get(uid, "")) for uid, pool_pin in run_state.pinned.items()}
     return replace(run_state, pinned=pins)
 
 

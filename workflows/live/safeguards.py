@@ -1,4 +1,9 @@
-"""Which of the safeguards that `install` turns on are off, and which volumes nothing accounts for."""
+"""Which of the safeguards that `install` turns on are off, and which volumes nothing accounts for.
+
+A safeguard is an optional protection in rollout.yaml, such as `protect` or a precondition. A volume is accounted for if
+rollout.yaml says how to treat it, for example with a `storage` entry. For the other volumes, a run asks a question: a
+finding whose remedies are the lines that the user could add to the file.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -31,7 +36,7 @@ class Safeguards(Document):
 
 
 def safeguards(situation: Situation) -> Safeguards | None:
-    """Return None if the WorkflowTemplate could not be read."""
+    """Return the safeguards that are off and the storage entries, or None if the WorkflowTemplate is unreadable."""
     installed = situation.mode.installed
     if installed is None:
         return None
@@ -98,6 +103,10 @@ def volume_question(level: Level, outcome: Outcome) -> Insight:
 
 
 def _volume_outcomes(cluster: ManagementCluster, situation: Situation, *, every_pool: bool) -> Iterator[Outcome]:
+    """Evaluate the precondition `localVolumes` from this machine, unless it is off or a run is active.
+
+    `every_pool` includes the pools that have no pending rollout.
+    """
     from guards.probes.context import Tools
     from guards.probes.prober import Prober
     from workflows.live.checks import secrets_in

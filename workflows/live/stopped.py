@@ -1,4 +1,8 @@
-"""The notice about a stopped rollout: what the stop has left undone, and the two ways to go on."""
+"""The notice about a stopped rollout: what the stop has left undone, and the two ways to go on.
+
+`stop` ends a run at once, so a replacement may be left without its reboot, hooks or checks. The operator can then
+finish only that machine with `stop --after-machine`, or continue the whole rollout with `submit`.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -23,6 +27,7 @@ from workflows.live.situation import Situation
 
 
 def stopped_rollout(situation: Situation) -> Iterator[Insight]:
+    """Yield a notice if the active run stops after its current machine, or if a stop has left work unfinished."""
     if situation.live:
         if situation.live.stops_after_machine and not situation.live.shutdown:
             message = f"Run {situation.live.name} stops after the current machine"
@@ -59,7 +64,11 @@ def _stop_notice(situation: Situation, stopped_at: datetime, undone: list[str]) 
 
 
 def _stopped_at(situation: Situation) -> datetime | None:
-    """Return the time of the stop that is in force. An earlier release neither records a stop nor lifts one."""
+    """Return the time of the stop that is in force, or None.
+
+    A run of an earlier release does not record a stop in the Lease, so its Workflow is consulted instead. Nor does it
+    clear a recorded stop, so a stop no longer counts once such a run has followed it.
+    """
     run = situation.run
     stopped_run = run if run and run.result and run.result.is_stop else None
     stopped_at = situation.record.stopped_at
@@ -119,10 +128,16 @@ def finishing_prefix(situation: Situation) -> str:
 
 
 def knows_stops(situation: Situation) -> bool:
-    """Return whether the last run's release can stop after a machine. An earlier one would take every machine."""
-    request, last = situation.record.request, situation.lease_state.outcome
+    """Return whether the last run's release supports `stop --after-machine`.
+
+    An earlier release would ignore the request and replace every machine. Its runs can be recognized because they
+    record no request in the Lease.
+    """
+    request, last_outcome = situation.record.request, situation.lease_state.outcome
     if request is None:
         return False
-    if last is None or last.run == request.submission.uid or last.at <= request.began_at:
+    if last_outcome is None or last_outcome.run == request.submission.uid or last_outcome.at <= request.began_at:
         return True
-    return last.workflow.startswith(finishing_prefix(situation))  # any other run without a request follows a downgrade
+    return last_outcome.workflow.startswith(
+        finishing_prefix(situation)
+    )  # any other run without a request follows a downgrade

@@ -15,7 +15,7 @@ from workflows.live.checks import secrets_in
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
-MOST = 5
+MAX_LISTED = 5
 """The number of objects that are named for one storage system."""
 
 
@@ -39,9 +39,9 @@ def missing_copies(cluster: ManagementCluster, situation: Situation) -> Iterator
 
 
 def _warning(entry: Entry, missing: tuple[Shortage, ...]) -> Insight:
-    details = [shortage.text for shortage in missing[:MOST]]
-    if len(missing) > MOST:
-        details.append(f"{len(missing) - MOST} more objects of {entry.name} lack copies")
+    details = [shortage.text for shortage in missing[:MAX_LISTED]]
+    if len(missing) > MAX_LISTED:
+        details.append(f"{len(missing) - MAX_LISTED} more objects of {entry.name} lack copies")
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",

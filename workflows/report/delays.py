@@ -1,6 +1,9 @@
 """Find the waits that cost a run time: the periods in which no machine was being replaced.
 
 A hold during a replacement costs nothing, because the next machine could not have gone anyway.
+
+So the replacements and the time in the queue are subtracted from the run's duration. Each remaining period is split by
+the hook that was running or the rule that the run had last reported, and the short parts are dropped.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -17,13 +20,13 @@ from workflows.report.record import Delay, Slot
 NOTICEABLE = timedelta(minutes=1)
 """A shorter wait is the ordinary overhead of polls and pods."""
 AT_THE_END = timedelta(minutes=2)
-"""The same for the wait that ends a run. It includes the final stability period, whatever hold began it."""
-PROGRESS = ("next", "permit")
+"""The threshold for a run's last wait. It is higher, because that wait includes the final stability period."""
+PROGRESS_RULES = ("next", "permit")
 """The rules that announce that nothing holds the next machine any more."""
-IN_TURN = ("order", "quorum", "budget", "replacement", "scope", "hook")
+TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
 """The rules by which a machine waits for its turn. They accompany every other wait, so they explain the least."""
-UNUSED = ("back-off", "unused-permit")
-HOLDS = {*GATE, *PRECONDITIONS, "window", "paused", "hold", "in-place", "required-condition", "G4"}
+UNUSED_PERMIT_RULES = ("back-off", "unused-permit")
+HOLD_RULES = {*GATE, *PRECONDITIONS, "window", "paused", "hold", "in-place", "required-condition", "G4"}
 UNEXPLAINED = Finding("", "the run recorded no reason")
 
 Period = tuple[datetime, datetime]
@@ -49,7 +52,7 @@ def delays(
     explained += [(delay.since, delay.until) for delay in queued]
 
     waits = list(queued)
-    for since, until in _gaps(explained, began, ended):
+    for since, until in _uncovered_periods(explained, began, ended):
         waits += _split_by_rule(since, until, reasons, hooks)
 
     costly = []
@@ -69,7 +72,7 @@ def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
                 yield span.since, span.until
 
 
-def _gaps(periods: Iterable[Period], began: datetime, ended: datetime) -> Iterator[Period]:
+def _uncovered_periods(periods: Iterable[Period], began: datetime, ended: datetime) -> Iterator[Period]:
     covered_until = began
     for since, until in sorted([*periods, (ended, ended)]):
         if since > covered_until:
@@ -91,14 +94,15 @@ def _reasons(events: Iterable[Event]) -> list[_Reason]:
             holds = [hold for hold in holds if not event.open and hold.rule != "soak"]
         elif not isinstance(event, Reported | PermitChanged):
             continue
-        elif event.finding.rule in PROGRESS:
+        elif event.finding.rule in PROGRESS_RULES:
             holds = [hold for hold in holds if hold.at == event.at]  # those of the same poll still apply
             fallback = event.finding
-        elif event.finding.rule in IN_TURN:
-            # The workers wait for the control plane all the time, which says nothing once that has a reason of its own.
+        elif event.finding.rule in TURN_RULES:
+            # The workers report `order` for as long as the control plane rolls out. That must not replace the reason
+            # for which the control plane itself is waiting.
             if event.finding.rule != "order" or fallback is UNEXPLAINED:
                 fallback = event.finding
-        elif isinstance(event, Reported) and event.rule in HOLDS:
+        elif isinstance(event, Reported) and event.rule in HOLD_RULES:
             holds.append(event)
         reasons.append(_Reason(event.at, holds[-1].finding if holds else fallback))
     return reasons
@@ -120,10 +124,10 @@ def _split_by_rule(since: datetime, until: datetime, reasons: Sequence[_Reason],
         else:
             finding = _finding_at(start, reasons)
             rule = str(finding.rule)
-            description = _gist(finding)
+            description = _first_clause(finding)
 
         is_new_hook = running_hook is not None and running_hook.since == start
-        if parts and parts[-1].rule in PROGRESS and rule in UNUSED:
+        if parts and parts[-1].rule in PROGRESS_RULES and rule in UNUSED_PERMIT_RULES:
             start = parts.pop().since  # a run reports an unused permit only after a while
         elif parts and parts[-1].rule == rule and not is_new_hook:
             previous = parts.pop()
@@ -140,6 +144,6 @@ def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:
     return UNEXPLAINED
 
 
-def _gist(finding: Finding) -> str:
+def _first_clause(finding: Finding) -> str:
     """Return a finding's first clause. The advice that follows it is out of date."""
     return ": ".join(filter(None, (finding.subject, *clauses(finding.text)[:1])))

@@ -2,6 +2,12 @@
 
 Cluster API does not record which Machine replaces which. So a new Machine is paired with the earliest removed machine
 of its pool that has no replacement yet.
+
+A replica is one position in a pool, and a `Slot` is its finished timeline. A replacement takes it through these states:
+
+    READY -> DELETING (old machine) -> ABSENT -> STARTING (new machine) -> READY
+
+The replica is vacant while it is DELETING or ABSENT.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -79,6 +85,8 @@ class _Replica:
 
 
 class _Replicas:
+    """The histories of all replicas, built by applying a run's events in order."""
+
     def __init__(self) -> None:
         self.all: list[_Replica] = []
         self._by_machine: dict[str, _Replica] = {}
@@ -116,6 +124,7 @@ class _Replicas:
         replica.record(min(event.at, event.ready or event.at), event.state, event.machine)
 
     def _vacancy(self, event: MachineChanged) -> _Replica:
+        """Return the vacant replica that a new machine fills, or a new replica if none is vacant."""
         vacant = [replica for replica in self.all if replica.is_vacant_for(event)]
         if not vacant:
             return self._add(event)

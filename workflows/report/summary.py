@@ -1,6 +1,9 @@
 """What a Report shows, and in which words. The text, Markdown and HTML forms only lay it out.
 
-`everything` is the flag `--all`.
+A report has these parts: the outcome (exit code and duration), the verdict (the run's final message), a failed hook's
+log, advice, a table of machines, the waits that cost time, and notices.
+
+The parameter `everything` is the flag `--all`, which includes what a report omits by default.
 """
 
 from collections.abc import Iterator
@@ -23,8 +26,8 @@ from workflows.report.record import Delay, Mark, Report, Slot
 HEADING = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED LONGEST FOR")
 LIMIT = 2_000
 """The most characters of one message."""
-UNUSUAL = ("act", "G4", "G6")
-"""The rules whose findings are shown even if they cost no time, besides those that warn."""
+NOTABLE_RULES = ("act", "G4", "G6")
+"""The rules whose findings are shown even if they cost no time, besides those that warn. See docs/rules.md."""
 
 
 class Advice(NamedTuple):
@@ -141,9 +144,9 @@ def notices(report: Report) -> list[Mark]:
     for event in events(report):
         if event.rule == "act":
             notable.append(event)
-        elif event.rule not in cited and (event.rule in UNUSUAL or traits(event.rule).warns):
+        elif event.rule not in cited and (event.rule in NOTABLE_RULES or traits(event.rule).warns):
             cited.add(event.rule)
-            notable.append(event.model_copy(update={"what": _gist(event)}))
+            notable.append(event.model_copy(update={"what": _first_clause(event)}))
     left_open = [replacement.name for replacement in report.replacements if replacement.left_open]
     # The failure of an afterMachine hook names the replacement that it leaves open.
     if len(left_open) > sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes):
@@ -151,7 +154,7 @@ def notices(report: Report) -> list[Mark]:
     return notable
 
 
-def _gist(event: Mark) -> str:
+def _first_clause(event: Mark) -> str:
     first, *advised = clauses(event.what)
     return f"{first} [{event.rule}]" if advised else first
 

@@ -1,4 +1,9 @@
-"""`stop --after-machine`: have a run finish the current machine, and take no other."""
+"""`stop --after-machine`: have a run finish the current machine, and take no other.
+
+The request is an annotation on the run's Workflow. If no run has begun, as after a plain `stop`, a new run is started
+with the annotation already set. The image of an earlier release would ignore the annotation and replace every machine,
+so the command refuses unless the Lease shows that the image supports it.
+"""
 
 from guards.core.request_record import fingerprint, is_of_run
 from guards.exits import Exit
@@ -59,7 +64,11 @@ def stop_after_machine(cluster: ManagementCluster, situation: Situation) -> list
 
 
 def _begun_run(situation: Situation) -> Run | None:
-    """Return the run to ask. Nothing shows the release of one that has not begun, so that is stopped instead."""
+    """Return the run that should finish the current machine, or None.
+
+    A run that has not begun has written nothing to the Lease, so its release is unknown. It is not chosen unless it
+    already has the annotation.
+    """
     for run in filter(None, (situation.live, *situation.queued)):
         has_begun = is_of_run(situation.record, run.uid) or situation.lease_state.progress_run == run.uid
         if (has_begun or run.stops_after_machine) and not run.shutdown:

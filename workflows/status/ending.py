@@ -10,7 +10,7 @@ from guards.shared.text import clauses, printable
 from workflows.live.hook_log import HookLog, log_lines
 from workflows.status.explain import OTHERWISE, remedy_lines, revert_lines, section
 
-CLAUSE = 2_000
+MAX_LINE_LENGTH = 2_000
 """The most characters of one line about a cause."""
 
 
@@ -47,4 +47,4 @@ def _cause_lines(result: Result) -> list[str]:
     for finding in result.findings:
         first, *rest = clauses(finding.text) or [""]
         lines += [sentences.cited(replace(finding, text=first)), *rest]
-    return [printable(line, CLAUSE) for line in dict.fromkeys(lines)]
+    return [printable(line, MAX_LINE_LENGTH) for line in dict.fromkeys(lines)]

@@ -1,4 +1,9 @@
-"""The text of `explain`: the worst problem in one sentence, what to do, what not to do, and the details."""
+"""The text of `explain`: the worst problem in one sentence, what to do, what not to do, and the details.
+
+`advice` merges the notices of `status` into one document, and `rendered` lays that out as text. Remedies are grouped by
+what they can lose, from nothing to etcd's quorum. Only a remedy that finishes a revert, by replacing a machine that
+still has the reverted spec, comes before the harmless ones.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
@@ -52,7 +57,9 @@ def advice(
 ) -> Advice:
     """Return the worst problem, what to do, what to avoid, and the details.
 
-    `storage` has the notices of `missing_copies`, and `holders` those of `holder_without_a_run` and `holding_volumes`.
+    The optional arguments take extra API requests, so the caller supplies them. `storage` has the notices about missing
+    copies of data. `holders` has those about a mutex or a volume for which a new run would wait. `log` is the log of
+    the hook at which the last run failed.
     """
     notices = [*insights(situation), *holders]
     problems = _problems(notices)
@@ -115,6 +122,7 @@ def explanation(situation: Situation) -> Explanation:
 
 
 def rendered(document: Advice) -> Explanation:
+    """Lay the advice out as text, with one section for each level of risk."""
     lines = [document.headline, *log_lines(document.hook_log)]
     leading = list(takewhile(lambda remedy: remedy.finishes_a_revert, document.remedies))
     others = document.remedies[len(leading) :]

@@ -97,7 +97,10 @@ def _replacements(status: Status) -> dict[str, str]:
 
 
 def _subject(record: ReplacementStatus) -> str:
-    """A record has the name of the new machine if the old one is unknown. That machine is not being replaced."""
+    """Return the words that name a replacement in the log.
+
+    If the old machine is unknown, the record is named after the new one, and "replacement of" would be misleading.
+    """
     kind = "replacement of"
     if record.name == record.successor:
         kind = "in-place update of" if record.in_place else "replacement that created"

@@ -1,4 +1,8 @@
-"""The progress of a rollout without a terminal: two lines for each machine, and the waits that last."""
+"""The progress of a rollout without a terminal: two lines for each machine, and the waits that last.
+
+A CI log cannot be redrawn, so it gets one line when a machine leaves and one when its successor is up to date. Notices
+come and go during every healthy rollout. Each is therefore printed only once, after it has lasted for a grace period.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -33,6 +37,8 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class _Wait:
+    """A notice or a drain, whose `entry` is printed once it has lasted for `grace`."""
+
     entry: Entry
     grace: timedelta
     counts: bool = True
@@ -84,6 +90,7 @@ class ProgressLog:
                 yield Entry(f"{machine.name}  {machine.phase}{_tally(status, machine.pool)}")
 
     def _lasting_waits(self, status: Status) -> Iterator[Entry]:
+        """Yield the waits that have outlasted their grace period and have not been printed yet."""
         now = status.looked_at
         waits = dict(_waits(status))
         self._since = {key: self._since.get(key, now) for key, wait in waits.items() if wait.counts}

@@ -1,4 +1,9 @@
-"""What `stop` does: record the stop, end the runs, and say what is left."""
+"""What `stop` does: record the stop, end the runs, and say what is left.
+
+Ending the active run is not enough to stop a rollout. A queued run would take over, and a repeated event or the
+backstop (the periodic resync) would start another. So the stop is first recorded in the Lease, then the automatic runs
+in the queue are ended, and the active run is ended last. Runs that people have queued are left alone.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress

@@ -30,6 +30,8 @@ def followed(  # noqa: PLR0913 - the options of two commands
     """Print the rollout's progress until the run has ended.
 
     Return the run's result, and the lines that describe its failure. There are none if the run has not failed.
+
+    `act` is called after each poll. `timeout` limits only the watching: the run continues after it.
     """
     from guards.core.undone import with_undone
     from workflows.live.hook_log import hook_log
@@ -54,8 +56,8 @@ def followed(  # noqa: PLR0913 - the options of two commands
         return result, []
     explain = runs_command("explain", last)
     if result.is_stop:
-        stop = with_undone(result, left_undone(last), ways_on(last))
-        return result, ending(stop, None, explain)
+        stop_result = with_undone(result, left_undone(last), ways_on(last))
+        return result, ending(stop_result, None, explain)
     is_from_the_run = last.run is not None and result is last.run.result  # and not, for example, from --timeout
     if result.exit is Exit.DONE or not is_from_the_run:
         return result, []
