@@ -1,4 +1,9 @@
-"""Read a new account's token, and prove that it works before its kubeconfig is stored."""
+"""Read a new account's token, and prove that it works before its kubeconfig is stored.
+
+The test asks the API server, with the account's token, whether it has each of its rights. It uses the address that runs
+will use. If only the pods can reach that address, the same token is tested at the address through which the operator
+reaches the cluster.
+"""
 
 import base64
 from collections.abc import Callable
@@ -61,7 +66,10 @@ def read_credential(client: Client, account: str) -> Credential:
 
 
 def prove_directly(account: Account, kubeconfig: bytes) -> str:
-    """Prove an account with its own kubeconfig. If the address does not answer this machine, return why."""
+    """Test an account with its own kubeconfig. Raise Problem if the account does not work.
+
+    Return "" if it works, or the connection error if its address cannot be reached from this machine.
+    """
     with client_of(kubeconfig, account.secret) as client:
         try:
             _prove(client, account)

@@ -48,6 +48,7 @@ class Request:
 
     @classmethod
     def of(cls, site: Site, target: Target, *, undo: bool) -> "Request":
+        """Return the request for the target cluster. Raise Problem if the config file lacks it, except to `undo`."""
         place = target.parameters.cluster_namespace, target.parameters.cluster_name
         listed = next((cluster for cluster in site.clusters if (cluster.namespace, cluster.name) == place), None)
         if listed is None and not undo:
@@ -76,7 +77,12 @@ class Request:
         agree: Callable[[list[str]], None],
         tell: Callable[[str], None],
     ) -> dict[str, Any]:
-        """Return the document of `-o json`. `access` is the operator's kubeconfig and context of the cluster."""
+        """Connect or disconnect the cluster, and return the document of `-o json`.
+
+        `access` is the operator's kubeconfig and context for the workload cluster, and `server` is the address to store
+        for runs. With `store_only`, the workload cluster is not changed. `agree` receives the warnings, and raises
+        unless the operator accepts them. `tell` receives each line of progress.
+        """
         require_url(server)
         workload = Workload(management, self.namespace, self.name)
         connector = Connector(workload, self.home, agree, tell, self.may_lack_hooks)
@@ -107,7 +113,7 @@ class Request:
         if store_only:
             connector.undo(None)
             return
-        # Only a failure to reach the cluster gets the hint, and not one of the deletions.
+        # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
         with ExitStack() as stack:
             try:
                 client = stack.enter_context(connector.workload.opened(*access))

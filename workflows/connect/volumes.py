@@ -1,4 +1,9 @@
-"""Ask a run's questions about volumes from the config file alone, as if every machine were to be replaced."""
+"""Find the volumes of a workload cluster that the config file does not account for.
+
+Before a run removes a machine, it must know what protects the data on each volume. Where rollout.yaml does not say, the
+run asks a question, whose answers are lines to add to that file. This module finds those questions in advance, as if
+every machine were to be replaced.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -31,6 +36,8 @@ class Unanswered:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
+    """The volumes of one cluster that need the operator's attention."""
+
     questions: tuple[Unanswered, ...] = ()
     claims: tuple[str, ...] = ()
     """The claims with a node-local volume that is in no question, and holds only its own machine."""
@@ -51,14 +58,14 @@ def pools_of(cluster: Cluster) -> list[str]:
 def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
     """Return what is neither accounted for nor waived. Raises KubeError."""
     inventory = read_inventory(workload, policy)
-    result = inventory.unguarded(policy)
-    if result.local and policy.entries:  # only then is it worth asking the storage systems
+    unguarded = inventory.unguarded(policy)
+    if unguarded.local and policy.entries:  # only then is it worth asking the storage systems
         covered: frozenset[str] = frozenset()
         for entry in policy.entries:
             covered |= copies_of(entry, workload).covered
-        result = inventory.unguarded(policy, covered)
+        unguarded = inventory.unguarded(policy, covered)
     questions = []
-    for question in result.questions:
+    for question in unguarded.questions:
         if not is_waived(policy.waivers, RULE, question.name):
             is_held = holds(question, policy, pools)
             effect = "Runs wait before the first machine" if is_held else "Runs do not wait for that"
@@ -66,6 +73,6 @@ def survey(workload: Client, policy: Policy, pools: Collection[str]) -> Survey:
                 effect += " until you set preconditions.allVolumes: true"
             text = f"{advice.cause(question)}. {effect} [{RULE}]"
             questions.append(Unanswered(text, advice.answers(question, policy), is_held))
-    claims = [bound.volume.claim for bound in result.local_outside(result.questions, policy)]
+    claims = [bound.volume.claim for bound in unguarded.local_outside(unguarded.questions, policy)]
     unwaived = [claim for claim in claims if not is_waived(policy.waivers, "local-volume", claim)]
     return Survey(tuple(questions), tuple(unwaived))

@@ -1,4 +1,8 @@
-"""The operator's own access to a workload cluster, and the proof that it leads to that cluster."""
+"""The operator's own access to a workload cluster, and the proof that it leads to that cluster.
+
+A wrong context would create the accounts in another cluster, and runs would then judge that cluster's health. So a
+client is accepted only if one of the Nodes that it lists belongs to one of the Cluster's Machines.
+"""
 
 import base64
 from collections.abc import Iterator

@@ -1,4 +1,8 @@
-"""Review the rights of each workload cluster's accounts, with the kubeconfigs that runs use."""
+"""Review the rights of each workload cluster's accounts, with the kubeconfigs that runs use.
+
+`connect` creates these accounts. They can fall behind the config file, for example when a new check needs another
+right. This module makes the requests, and `checks.connection` reports the results.
+"""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -23,6 +27,8 @@ from workflows.terminal.problem import Problem
 
 @dataclass(frozen=True, slots=True)
 class Review:
+    """The result of testing one account. It passed if `fault` and `unknown` are both empty."""
+
     account: Account
     fault: str = ""
     """Why runs cannot use the account."""
@@ -32,6 +38,8 @@ class Review:
 
 @dataclass(frozen=True, slots=True)
 class Access:
+    """Whether one cluster is connected, and the review of each account that its runs use."""
+
     cluster: Cluster
     connected: bool = False
     reviews: tuple[Review, ...] = ()
@@ -82,14 +90,14 @@ def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterat
 
 def _review_account(account: Account, kubeconfig: bytes | None) -> Review:
     if not kubeconfig:
-        return Review(account, "is missing")
+        return Review(account, fault="is missing")
     try:
         with client_of(kubeconfig, account.secret) as client:
             missing = missing_rights(client, account.grants)
             if account.name == READER:
                 require_read_only(client, "it")
     except (Problem, Unauthenticated, Unusable) as error:
-        return Review(account, f"is unusable: {error}")
+        return Review(account, fault=f"is unusable: {error}")
     except KubeError as error:
         return Review(account, unknown=str(error))
-    return Review(account, f"may not {'; '.join(missing)}" if missing else "")
+    return Review(account, fault=f"may not {'; '.join(missing)}" if missing else "")

@@ -58,6 +58,8 @@ from workflows.verify.appliers.argo_cds import SETTINGS
 
 @dataclass(frozen=True, slots=True)
 class Check:
+    """One requirement of an installation, and the function `find` that yields its result rows."""
+
     name: str
     expected: str
     """The requirement that the check verifies."""
@@ -72,14 +74,15 @@ class Check:
     """The part of `find` that is a prerequisite, if the rest concerns the installed objects."""
 
 
-def _accounts(facts: Facts) -> Iterator[Row]:
+def _check_accounts(facts: Facts) -> Iterator[Row]:
     for name in accounts(facts.site):
         yield installed.account(facts, name)
 
 
-def _template(facts: Facts) -> Iterator[Row]:
+def _check_template(facts: Facts) -> Iterator[Row]:
     try:
-        # Only the function itself can tell what it makes of the template, and it may refer to the hooks' templates.
+        # A `customize` function can change any part of the template, and may refer to the hooks' templates. So the
+        # user's code is imported only if there is such a function.
         exported = template.build(facts.site if facts.site.customize else facts.site.without_imports())
     except SiteError as error:
         yield bad(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
@@ -89,7 +92,7 @@ def _template(facts: Facts) -> Iterator[Row]:
     yield from referenced.templates(facts)
 
 
-def _gate_provider(facts: Facts) -> Iterator[Row]:
+def _check_gate_provider(facts: Facts) -> Iterator[Row]:
     watch_mode_rows = list(providers.of_watched_clusters(facts))
     if facts.site.enforced or not watch_mode_rows:
         yield from gate.if_enforced(providers.gateable)(facts)
@@ -190,7 +193,7 @@ CHECKS = (
         "accounts",
         "each ServiceAccount exists and has the permissions of the exported Roles",
         "kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
-        _accounts,
+        _check_accounts,
         settles=True,
     ),
     Check(
@@ -198,7 +201,7 @@ CHECKS = (
         "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
         "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts",
         f"kubectl get {WORKFLOW_TEMPLATES} -A",
-        _template,
+        _check_template,
         beforehand=referenced.templates,
     ),
     Check(
@@ -212,7 +215,7 @@ CHECKS = (
         "gate-provider",
         "enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
         _DEPLOYMENTS,
-        _gate_provider,
+        _check_gate_provider,
         is_prerequisite=True,
     ),
     Check(

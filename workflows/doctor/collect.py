@@ -63,21 +63,21 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
     `template` is a WorkflowTemplate that is about to be applied. It takes the place of the stored one.
     """
     client.served_version(LEASE)  # an unreachable server fails here once, and not in every check
-    argo = site.argo.namespace
+    runs_namespace = site.argo.namespace
 
     # Each round of requests depends on the answers to the one before it.
     clusters = _get_all(client, [Place(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters])
-    many = {}
+    lists = {}
     for listing in (*queries.listings(site), *queries.control_plane_listings(site, clusters.values())):
-        many[listing.kind, listing.namespace] = _attempt(partial(_list, client, listing))
-    config_maps = queries.controller_config_maps(many[DEPLOYMENT, EVERYWHERE])
-    single = clusters | _get_all(client, [*queries.named_objects(site), *config_maps])
+        lists[listing.kind, listing.namespace] = _attempt(partial(_list, client, listing))
+    config_maps = queries.controller_config_maps(lists[DEPLOYMENT, EVERYWHERE])
+    objects = clusters | _get_all(client, [*queries.named_objects(site), *config_maps])
     if template:
-        single[Place(WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE)] = template
-    needs = [need for _, need in expected.hook_needs(site, single)]
-    single |= _get_all(client, [Place(need.kind, argo, need.name) for need in needs])
+        objects[Place(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)] = template
+    needs = [need for _, need in expected.hook_needs(site, objects)]
+    objects |= _get_all(client, [Place(need.kind, runs_namespace, need.name) for need in needs])
     if any(need.kind is CLAIM for need in needs):
-        many[STORAGE_CLASS, EVERYWHERE] = _attempt(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
+        lists[STORAGE_CLASS, EVERYWHERE] = _attempt(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
 
     facts = Facts(
         site=site,
@@ -85,8 +85,8 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
         context=client.connection.context,
         overruled=client.connection.overruled,
         served={kind: _attempt(partial(client.served_version, kind)) for kind in queries.kinds_to_discover(site)},
-        single=single,
-        many=many,
+        single=objects,
+        many=lists,
         denied={},
         proofs={},
     )

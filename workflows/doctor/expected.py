@@ -82,6 +82,8 @@ def hook_needs(site: Site, single: Mapping[Place, Object | KubeError]) -> Iterat
     """Yield each hook's name with a claim or Secret that it needs.
 
     They come from the applied templates, because `doctor` runs no hook code. Another check reports a missing template.
+
+    `single` holds the objects that `doctor` has read by name, or the error for each.
     """
     for template, hook in (_exported_hooks(site) | references(site)).items():
         owner = single[template.owner]

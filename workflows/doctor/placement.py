@@ -17,6 +17,7 @@ class Placement(NamedTuple):
 
 
 def placement_of(pod_spec: Object, nodes: list[Object]) -> Placement:
+    """Return the Nodes that can take the pod, and a description of each constraint that has excluded a Node."""
     # A pod with a nodeName bypasses the scheduler.
     if name := text(pod_spec, "nodeName"):
         return Placement([node for node in nodes if text(node, "metadata", "name") == name], ["its nodeName"])

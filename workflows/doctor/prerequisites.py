@@ -11,11 +11,13 @@ from workflows.doctor.table import distinct, next_command
 from workflows.site import Site
 
 _IN_THE_NOTES = ("clusters", "gate-provider")
-"""The checks whose doubts are already among the notes on each cluster."""
+"""The checks whose warnings are omitted, because `init` and `install` print them as notes on each cluster."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unmet:
+    """The prerequisites that the management cluster does not meet."""
+
     upgrades: tuple[str, ...]
     """How to upgrade each controller that is too old. Cluster API comes before its provider, as clusterctl needs."""
     is_unsupported: bool
@@ -51,11 +53,11 @@ def as_warning(check: Check, row: Row) -> str:
 
 def in_order(site: Site, upgrades: tuple[str, ...], last: str) -> str:
     """Return the numbered steps of the upgrades. `last` is the step that follows them."""
-    first = site.clusters[0]
-    at_rest = (
+    first_cluster = site.clusters[0]
+    first_step = (
         "Finish or revert each cluster's pending changes, and wait for all Workflows to end: a restarted controller "
         "can continue a stalled rollout. Change no machines until the end. "
-        f"See: {cli_hint('plan', first.name, first.namespace)}"
+        f"See: {cli_hint('plan', first_cluster.name, first_cluster.namespace)}"
     )
-    steps = [f"  {number}. {step}" for number, step in enumerate((at_rest, *upgrades, last), 1)]
+    steps = [f"  {number}. {step}" for number, step in enumerate((first_step, *upgrades, last), 1)]
     return "\n".join(["in this order (docs/migrating.md#upgrade-the-controllers):", *steps])

@@ -1,4 +1,8 @@
-"""Prove with dry-run writes that the admission policies are in effect."""
+"""Prove with dry-run writes that the admission policies are in effect.
+
+A policy can exist without working, for example if its binding is missing. Each policy therefore has a probe: a write to
+the RolloutPermit that it always rejects. If the API server accepts the probe, the policy is not in effect.
+"""
 
 from guards.core.permits import Gate
 from guards.kube.access import (
@@ -13,12 +17,15 @@ from workflows.manifests.admission import protection
 
 
 def prove_gate(client: Client, namespace: str, name: str) -> Proof:
-    """Test the gate's admission policy. If it is live, the proof's reason tells why permits do not expire, if so."""
+    """Test the gate's admission policy, and then whether it enforces the expiry of permits.
+
+    If it is in effect but permits do not expire, the proof is LIVE and its `reason` says why they do not.
+    """
     proof = prove(client, namespace, name)
     if proof.state is not Liveness.LIVE:
         return proof
-    clock = prove(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
-    return Proof(Liveness.LIVE, clock.reason) if clock.state is Liveness.DOWN else proof
+    expiry_proof = prove(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
+    return Proof(Liveness.LIVE, expiry_proof.reason) if expiry_proof.state is Liveness.DOWN else proof
 
 
 def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:

@@ -15,6 +15,7 @@ class Mark(StrEnum):
 class Row:
     mark: Mark
     seen: str
+    """What the check observed."""
     next: str = ""
     """The command that the user should run to fix or inspect the problem.
 
@@ -23,7 +24,7 @@ class Row:
     upgrade: str = ""
     """If a controller is too old: to which release to upgrade it, and how."""
     cluster: str = ""
-    """The name with which `about` has started `seen`."""
+    """The cluster that the row concerns, which is also the prefix of `seen`. Empty unless `about` has set it."""
 
     def about(self, cluster: str) -> "Row":
         """Return this row for one cluster. The table merges the warnings that differ only in their cluster."""
@@ -46,5 +47,8 @@ def unknown(seen: str, next: str = "") -> Row:
 
 
 def too_old(seen: str, upgrade: str) -> Row:
-    """An upgrade can release a pending rollout, so the next step is the procedure, and not the bare command."""
+    """Return the failure for a controller that must be upgraded.
+
+    An upgrade can set off a pending rollout, so the row points to the documented procedure and not to a bare command.
+    """
     return Row(Mark.BAD, seen, "follow docs/migrating.md#upgrade-the-controllers", upgrade)

@@ -1,4 +1,7 @@
-"""Read what runs on the control-plane Nodes of each cluster whose provider does not drain them."""
+"""Read what runs on the control-plane Nodes of each cluster whose provider does not drain them.
+
+This concerns Sidero Labs' Talos provider. `checks.undrained` turns the results into warnings.
+"""
 
 from concurrent.futures import ThreadPoolExecutor
 

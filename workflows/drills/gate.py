@@ -1,4 +1,8 @@
-"""The rows of a drill that need the operator's credentials: its pods can neither probe the policy nor read it."""
+"""Check the gate as part of a drill.
+
+A drill tries a cluster's checks and hooks in real pods without replacing a machine. Those pods may neither probe nor
+read the admission policy, so the CLI checks it with the operator's credentials.
+"""
 
 from collections.abc import Iterator
 
@@ -12,6 +16,7 @@ from workflows.terminal.target import Target
 
 
 def gate_rows(client: Client, target: Target) -> Iterator[DrillRow]:
+    """Yield a result row for each problem with the gate, and nothing if there is none."""
     try:
         situation = reader(client, target).poll()
     except KubeError as error:

@@ -1,4 +1,8 @@
-"""Submit a drill and wait for its rows, for the CLI and the Python API alike."""
+"""Submit a drill and wait for its rows, for the CLI and the Python API alike.
+
+A drill is a Workflow that tries a cluster's preconditions, checks and hooks in real pods without replacing a machine.
+Its last step, the verdict, outputs one row for each item that was tried.
+"""
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
@@ -22,6 +26,7 @@ from workflows.terminal.problem import Problem
 from workflows.terminal.target import Target
 
 PAUSE = 2.0
+"""The seconds between two polls of the Workflow."""
 
 
 def perform(
@@ -58,29 +63,30 @@ def _manifest(target: Target) -> Object:
 
 
 def rows_of(workflow: Object, now: datetime, began: datetime) -> list[DrillRow]:
-    """Return a drill's rows, or none while it runs. A drill without a verdict has one row, which fails.
+    """Return a drill's rows, or none while it runs. A drill that ends without a verdict has one row, which fails.
 
-    A failed verdict counts at once: the Workflow lasts until the timeout of a pod that cannot start.
+    A verdict with a failure is returned before the Workflow ends, because a pod that cannot start keeps the Workflow
+    running until that pod times out.
     """
     namespace = text(workflow, "metadata", "namespace")
     name = text(workflow, "metadata", "name")
     phase = text(workflow, "status", "phase")
     pods = [node for node in nodes_of(workflow) if _is_step_pod(node)]
     pods.sort(key=lambda node: (position(node), text(node, "startedAt")))
-    last = pods[-1] if pods else {}
-    rows = parse_rows(output(last, ROWS)) if text(last, "templateName") == VERDICT else []
+    last_pod = pods[-1] if pods else {}
+    rows = parse_rows(output(last_pod, ROWS)) if text(last_pod, "templateName") == VERDICT else []
     if any(row.result == "bad" for row in rows) or (rows and phase == "Succeeded"):
         return rows
-    if text(last, "message").startswith(CANNOT_START):
+    if text(last_pod, "message").startswith(CANNOT_START):
         describe = f"kubectl -n {namespace} describe pod -l workflows.argoproj.io/workflow={name}"
-        return [DrillRow("step pod", "bad", text(last, "message"), describe)]
-    if "is forbidden" in text(last, "message") and text(last, "phase") == "Error":  # Argo would retry for long
-        return [DrillRow("step pod", "bad", text(last, "message"), "capi-rollout doctor")]
+        return [DrillRow("step pod", "bad", text(last_pod, "message"), describe)]
+    if "is forbidden" in text(last_pod, "message") and text(last_pod, "phase") == "Error":  # Argo would retry for long
+        return [DrillRow("step pod", "bad", text(last_pod, "message"), "capi-rollout doctor")]
     if not phase and now - began > 2 * PATIENCE:
         return [DrillRow("drill", "bad", f"no workflow controller has started {name}", "capi-rollout doctor")]
     if phase not in ("Succeeded", *FAILED):
         return []
-    reason = text(last, "message") or text(workflow, "status", "message") or "no message"
+    reason = text(last_pod, "message") or text(workflow, "status", "message") or "no message"
     return [DrillRow("drill", "bad", f"{name} ended without a verdict: {reason}", "capi-rollout doctor")]
 
 

@@ -1,4 +1,9 @@
-"""`gate open --for`: refuse an expiry that the admission policies would not enforce, and describe its effect."""
+"""`gate open --for`: refuse an expiry that the admission policies would not enforce, and describe its effect.
+
+No process removes an override when it expires: the policies themselves must stop accepting it. A policy from an earlier
+release does not, and neither does one that holds a machine at its DELETE. The override would then stay open while the
+operator believes that it has ended.
+"""
 
 from dataclasses import replace
 from datetime import datetime
@@ -39,6 +44,7 @@ def require_enforced(cluster: ManagementCluster, clock: Clock, snapshot: Snapsho
 
 
 def _obstacle(cluster: ManagementCluster, clock: Clock, gate: Gate, opening: Opening) -> str | None:
+    """Return why the override would outlast its expiry, with the next step, or None if it would end on time."""
     policy = enforcement(cluster, clock, gate)
     if policy.no_expiry:
         return f"{policy.no_expiry}. Next: {DOCTOR}, or {_CLOSE_BY_HAND}"

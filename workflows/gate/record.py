@@ -12,6 +12,7 @@ from guards.kube.ports import Object
 from guards.kube.replacements import timestamp
 
 HISTORY = 20
+"""The number of entries that `status.overrideHistory` keeps."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,6 +42,7 @@ def overridden_rules(situation: Situation, pool: Pool, going: Sequence[Removal])
 
 
 def _holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
+    """Yield the holds, open replacements and waits that keep a run from permitting this removal."""
     yield from all_holds(poll, pool, removal)
     if removal.loss is not Loss.NOTHING:
         for record in holding(poll, pool, removal):
@@ -75,6 +76,7 @@ def budget_warnings(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iter
 
 
 def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterator[str]:
+    """Yield each reason why removing `targets` could cost etcd its quorum."""
     if pool.scope is not Scope.CONTROL_PLANE:
         return
     members = max(pool.replicas, len(poll.snapshot.machines_in(pool)))

@@ -1,4 +1,9 @@
-"""What `gate skip` discards: an open replacement, its baseline, or the `afterMachine` hooks of one of its machines."""
+"""What `gate skip` discards: an open replacement, its baseline, or the `afterMachine` hooks of one of its machines.
+
+A replacement that cannot close, for example because a hook fails every time, holds the next machine. This command lets
+the operator edit its record in the RolloutPermit. A record can gain another removal while the operator reads the
+advice, so `--since` ties the command to the removal that they have seen.
+"""
 
 from dataclasses import dataclass
 

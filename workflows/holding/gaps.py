@@ -1,6 +1,12 @@
 """The reasons for which the admission policy lets a pool's machines go without a permit.
 
-A probe proves only that the policy is in effect. Whether it matches a controller's requests is decided here.
+A probe proves only that the policy is in effect. The policy must also match the request with which a controller starts
+a removal, and for a control plane that request depends on the provider:
+
+- An annotation gate rejects the `etcd-leaving` annotation, which the provider writes before it removes an etcd member.
+- A delete gate rejects the DELETE of a Machine that has the provider's pre-terminate hook annotation.
+
+A pool whose removals the policy does not match is a gap. It is a fault unless it is intended, as for an exempt pool.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -40,7 +46,7 @@ class Subject:
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """What a cluster or a tree shows of one Cluster's gate. A default means that it shows nothing."""
+    """What is known about one Cluster's gate, from the cluster or from git. Unknown fields keep their defaults."""
 
     inactive: str = ""
     """Why the policy is not in effect."""
@@ -93,18 +99,18 @@ def gap_of(pool: Subject, evidence: Evidence) -> Gap | None:
 
 
 def _control_plane_gaps(pool: Subject, evidence: Evidence) -> Iterator[Gap]:
-    possible = pool.providers or (registry.OTHER,)
+    candidates = pool.providers or (registry.OTHER,)
     for provider in evidence.configured:
-        if provider in possible:
+        if provider in candidates:
             continue
-        if evidence.configured[0] in possible:  # the config file has been corrected since
+        if evidence.configured[0] in candidates:  # the config file has been corrected since
             yield Gap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
         else:
-            cause = f"its provider is {' or '.join(possible)}, but controlPlaneProvider is {provider}"
-            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(possible)} {_APPLY}")
+            cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
+            yield Gap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {_APPLY}")
     if not pool.providers:
         yield Gap(pool, "its kind is not supported")
-    adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or possible))
+    adapters = filter(None, map(registry.of_provider, evidence.configured[:1] or candidates))
     gaps = [next(_provider_gaps(pool, adapter, evidence), None) for adapter in adapters]
     if all(gaps):  # otherwise it may be run by a provider that the gate holds
         yield from filter(None, gaps)
@@ -124,7 +130,7 @@ def _provider_gaps(pool: Subject, adapter: Adapter, evidence: Evidence) -> Itera
 
 
 def _delete_gate_gaps(pool: Subject, hook: str, evidence: Evidence) -> Iterator[Gap]:
-    """The policy matches a DELETE only by one ServiceAccount, and only of a Machine that has the provider's hook."""
+    """Yield the gaps of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
     if without_hook := [machine for machine, keys in evidence.annotations.items() if hook not in keys]:
         fix = "run a release of the provider that sets it (docs/providers.md)"
         yield Gap(pool, f"the annotation {hook} is missing on {few(without_hook)}", fix)
@@ -141,22 +147,22 @@ def _delete_gate_gaps(pool: Subject, hook: str, evidence: Evidence) -> Iterator[
 
 
 def _annotation_gate_gaps(pool: Subject, gate: AnnotationGate, evidence: Evidence) -> Iterator[Gap]:
-    """The policy matches `etcd-leaving`, which only some releases write before they act."""
+    """Yield the gaps of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
     keys = frozenset[str]().union(*evidence.annotations.values())
     supported = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
     for fork in registry.of_kind(pool.kind):
         if isinstance(fork.gate, DeleteGate) and fork.gate.hook in keys:
             yield Gap(pool, "its provider deletes a Machine before it sets etcd-leaving", supported)
-    first, unknown_from = gate.releases
+    oldest, unknown_from = gate.releases
     for controller in evidence.controllers:
         version = controller.version
         if version is None:
             continue
-        if version < first:
-            command = f"clusterctl upgrade apply --control-plane talos:v{dotted(first)}"
-            upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(first)}: {command}"
+        if version < oldest:
+            command = f"clusterctl upgrade apply --control-plane talos:v{dotted(oldest)}"
+            upgrade = f"Upgrade the Talos control-plane provider from {dotted(version)} to {dotted(oldest)}: {command}"
             cause = f"provider {dotted(version)} removes the etcd member before any API write and cannot be gated"
-            yield Gap(pool, f"{cause}; {dotted(first)} can", UPGRADE, upgrade)
+            yield Gap(pool, f"{cause}; {dotted(oldest)} can", UPGRADE, upgrade)
         elif version >= unknown_from:
             yield Gap(pool, f"provider {dotted(version)} is not known to set etcd-leaving first", supported)
 

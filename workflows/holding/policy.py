@@ -1,4 +1,14 @@
-"""Read back what an exported admission policy holds in one cluster. The patterns fit the policy of every release."""
+"""Read back what an exported admission policy holds in one cluster. The patterns fit the policy of every release.
+
+The settings exist only inside the policy's CEL expressions. An exempt pool appears there as `'lab/control-plane'` or
+`'lab/workers/NAME'`, and a gated DELETE as a clause like this one:
+
+    (variables.cluster in ['lab']
+      && request.userInfo.username == 'system:serviceaccount:NAMESPACE:NAME'
+      && 'HOOK-ANNOTATION' in ...)
+
+The first condition can also be negated, or be `true` for all clusters.
+"""
 
 import re
 from dataclasses import dataclass
@@ -18,6 +28,8 @@ _GATED_DELETE = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Policy:
+    """The settings of an admission policy that concern one cluster."""
+
     selects_cluster: bool = True
     account: str = ""
     """The ServiceAccount whose DELETE of a Machine is held, as NAMESPACE/NAME. Empty if no DELETE is held."""

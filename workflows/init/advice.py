@@ -53,7 +53,11 @@ def workers_only(cluster: Object, *, enforce: bool) -> tuple[str, str]:
 def gating(
     adapter: Adapter, control_plane: Object, machines: list[Object], controllers: list[Object], has_policies: bool
 ) -> tuple[bool, list[str]]:
-    """Return whether the Cluster can use enforce mode, and notes on why it cannot or on what could not be verified."""
+    """Return whether the Cluster can use enforce mode, and notes on why it cannot or on what could not be verified.
+
+    `controllers` are the provider's Deployments. `has_policies` is whether the management cluster supports
+    ValidatingAdmissionPolicies.
+    """
     pool = Subject(adapter.kind.name, text(control_plane, "metadata", "name"), Scope.CONTROL_PLANE, (adapter.provider,))
     running = tuple(controller_of(deployment, adapter) for deployment in controllers)
     gap = gap_of(pool, Evidence(controllers=running, annotations=annotations_of(machines)))
@@ -85,6 +89,8 @@ def strategy_edits(
     """Yield instructions, with the YAML to apply, for fixing a pool whose rollout strategy a run would reject.
 
     Pass `adapter` if the pool is a control plane.
+
+    `enforce` is whether the cluster will be in enforce mode, where runs skip an OnDelete worker pool.
     """
     version = text(pool, "apiVersion").rpartition("/")[2]
     scope: Role

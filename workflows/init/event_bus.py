@@ -1,4 +1,8 @@
-"""Choose the EventBus for a new config file."""
+"""Choose the EventBus for a new config file.
+
+Argo Events needs a Sensor to be in the namespace of its EventBus. A bus in the runs' namespace is preferred, and then
+one in the namespace of Argo Events itself. Without either, the config file disables events.
+"""
 
 from guards.core.wording import few
 from guards.kube.api.client import Client
@@ -27,7 +31,8 @@ def detect(client: Client, controllers: list[Object], argo_namespace: str) -> tu
         names = _names_by_namespace(client, EVERYWHERE)
     except Forbidden:
         names = {}
-    # Whoever can start a pod beside the Sensor can start runs. So an application's bus is only mentioned.
+    # Whoever can create a pod in the Sensor's namespace can use its ServiceAccount to start runs. So a bus in an
+    # application's namespace is never chosen, and only mentioned in the note.
     for namespace in (*_namespaces_of_argo_events(controllers), USUAL_NAMESPACE):
         if namespace in names and not other_installation(client, namespace, argo_namespace):
             bus = EventBus(name=_choose_bus(names[namespace]), namespace=namespace)

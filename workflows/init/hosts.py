@@ -1,4 +1,8 @@
-"""Tell a new user of Sidero Metal that some hosts have no BMC, before the first rollout is held for it."""
+"""Tell a new user of Sidero Metal that some hosts have no BMC, before the first rollout is held for it.
+
+Sidero wipes a freed host only after a reboot, and cannot reboot one without a baseboard management controller (BMC).
+Such a host would not come back for the successor, so the precondition `host-power` holds its machine.
+"""
 
 from collections.abc import Iterator
 
@@ -11,6 +15,7 @@ from guards.probes.sidero_servers import has_power_management
 
 
 def notes_on_hosts(client: ManagementCluster, machines: list[Object]) -> Iterator[str]:
+    """Yield a note if any of these Machines runs on a Sidero Server without power management."""
     provider_ids = {text(machine, "spec", "providerID") for machine in machines}
     if not any(provider_id.startswith("sidero://") for provider_id in provider_ids):
         return

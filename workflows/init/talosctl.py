@@ -1,4 +1,7 @@
-"""Choose the tag of the talosctl image."""
+"""Choose the tag of the talosctl image.
+
+Runs validate a new Talos configuration with talosctl, which must be new enough to know all its keys.
+"""
 
 import re
 from collections.abc import Iterable

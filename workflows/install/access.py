@@ -1,4 +1,8 @@
-"""The steps that give runs access to the workload clusters, and take it away."""
+"""The steps that give runs access to the workload clusters, and take it away.
+
+Each step wraps `connect`. The operator agrees to all steps at once, so the changes and warnings of `connect` are
+previewed first. If a new warning appears when the step runs, the step fails instead of asking again.
+"""
 
 from dataclasses import dataclass
 from functools import partial
@@ -59,6 +63,7 @@ def connect_step(
 
 
 def disconnect_step(client: Client, site: Site, cluster: Cluster, route: Route, *, store_only: bool) -> Step:
+    """Return the step that undoes `connect`. With `store_only`, the accounts stay in the workload cluster."""
     request = Request(site, site.argo.namespace, cluster.namespace, cluster.name, None)
     details = [f"delete its kubeconfigs in namespace {request.home}"]
     if not store_only:
@@ -84,6 +89,8 @@ def _preview(client: Client, request: Request, route: Route) -> tuple[Preview, l
 def _run(  # noqa: PLR0913 - the request, and what was shown of it
     client: Client, request: Request, route: Route, warnings: list[str], notes: list[str], *, store_only: bool
 ) -> None:
+    """Carry out the request. `warnings` and `notes` are those that the operator has already seen."""
+
     def print_if_new(line: str) -> None:
         if line not in notes:
             say(f"   {line}")

@@ -40,6 +40,7 @@ class Asked:
     cluster: str | None
     namespace: str | None
     applies: bool
+    """Whether `install` applies the manifests itself. False with --no-apply."""
     shortens_sync_period: bool
     access: Access = (None, None)
     pull_secrets: tuple[str, ...] = ()

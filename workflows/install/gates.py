@@ -2,6 +2,8 @@
 
 The clusters of a namespace share a policy, and those of an installation share a template. So a config file that omits a
 cluster ends its gate, or leaves it without runs.
+
+Ending a gate is safe only while its cluster is at rest, which means that no change is pending or in progress.
 """
 
 from guards.core.wording import few
@@ -107,7 +109,7 @@ def _require_held_control_plane(client: Client, facts: Facts, cluster: Cluster) 
     """Raise Problem if a wrong key would end the gate of a control plane while its cluster is not at rest."""
     try:
         gap = control_plane_gap(facts, cluster, applied=False)
-    except KubeError:  # the description of the config file says that this is unknown
+    except KubeError:  # the summary of the config file already tells the operator that this is unknown
         return
     if gap is None or not gap.is_fault:
         return

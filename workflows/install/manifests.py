@@ -29,12 +29,17 @@ TIMEOUT = 300
 
 
 def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], list[str]]:
-    """Return the step that writes the files, unless they are up to date, and the notes of `export`."""
+    """Return the step that writes the files, unless they are up to date, and the notes of `export`.
+
+    `applies` is whether `install` will also apply the files.
+    """
     export = export_files(site, path.parent, check=True)
     if not export.has_image:
         raise Problem(Exit.REFUSED, f"{site.image.placeholder_warning} Nothing was changed")
     todos = [todo.text().rstrip() for todo in export.todos]
-    # kubectl would install only a part. A binding whose RolloutPermit is elsewhere rejects every update.
+    # A todo is an edit that `export` leaves to the user. Until it is made, kubectl would install only a part of the
+    # objects. A kustomization that moves objects to another namespace is refused even without kubectl, because a
+    # binding whose RolloutPermit is elsewhere rejects every update.
     if (todos and applies) or any(todo.moved for todo in export.todos):
         raise Problem(Exit.REFUSED, "\n".join([*todos, "Nothing was changed. Next: make these edits"]))
     notes = [*todos, *export.notes, export.validation, *export.not_checked, export.placeholder]
@@ -53,6 +58,7 @@ def export_steps(site: Site, path: Path, *, applies: bool) -> tuple[list[Step], 
 
 
 def apply_step(client: Client, facts: Facts, root: Path, kubeconfig: str | None) -> Step:
+    """Return the step that applies the export with kubectl. Raise Problem if kubectl or a permission is missing."""
     if not shutil.which("kubectl"):
         raise Problem(Exit.USAGE, "kubectl is not on PATH. Nothing was changed. Next: install it, or pass --no-apply")
     wanted = objects.exported(facts.site)

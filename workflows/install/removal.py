@@ -1,4 +1,10 @@
-"""The steps of `uninstall`."""
+"""The steps of `uninstall`.
+
+Removing the gate releases whatever it holds, so no run may be active and no change pending. The backstop goes first: it
+is a CronWorkflow, and each of its Workflows, called a pass, could start a run. The gate, the other objects and the
+access to the workload clusters follow. The sync period and the CRD are reverted only if no other installation uses
+them.
+"""
 
 from contextlib import suppress
 from functools import partial
@@ -74,9 +80,10 @@ def _require_rest(client: Client, site: Site) -> None:
 
 
 def _backstop_objects(client: Client, site: Site) -> list[Reference]:
-    """Return its CronWorkflow, its passes, and the RoleBindings without which a pod that still runs can write nothing.
+    """Return the backstop's CronWorkflow, RoleBindings and passes.
 
-    They do not depend on the key `backstop`, which may have been turned off since they were applied.
+    Deleting the RoleBindings keeps a pod that is still running from writing anything. The objects are listed whatever
+    the key `backstop` says, because it may have been turned off since they were applied.
     """
     argo = site.argo.namespace
     references = objects.listed(client, CRON_WORKFLOW, argo, gates.OURS)

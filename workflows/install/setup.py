@@ -1,4 +1,8 @@
-"""The steps of `install`, and the check of the result."""
+"""The steps of `install`, and the check of the result.
+
+The steps write the config file, export the manifests, connect the workload clusters, apply the manifests, and shorten
+the sync period. `prepare` looks for reasons to refuse before any of them runs.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -71,7 +75,8 @@ def prepare(client: Client, flags: config.Asked, route: access.Route | None, kub
 
     steps = [*config_file.steps, *export_steps]
     notes = [*config_file.notes, *export_notes, *warnings]
-    if route:  # before the gate, which holds every machine while runs cannot read its cluster
+    # Connect before the gate is applied. Otherwise it would hold every machine while runs cannot read the cluster.
+    if route:
         route.require_one_cluster(site)
         for cluster in site.enforced:
             step, storage_notes = access.connect_step(client, site, root, cluster, route)

@@ -1,4 +1,4 @@
-"""A change that is shown, and made only after the operator has agreed to all of them."""
+"""Show the planned changes of `install` or `uninstall`, ask once, and then make them in order."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -14,6 +14,8 @@ WIDTH = 116
 
 @dataclass(frozen=True, slots=True)
 class Step:
+    """One planned change: the text that describes it, and the function that makes it."""
+
     title: str
     run: Callable[[], None]
     details: tuple[str, ...] = ()

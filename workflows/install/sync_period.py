@@ -1,6 +1,10 @@
 """The steps that shorten the sync period of Cluster API's controllers, and restore it.
 
 An annotation on the changed object records that `install` has set the period, so that `uninstall` reverts no other.
+
+The period is normally a flag in the controller's Deployment. If the Cluster API Operator manages that Deployment, it
+would undo an edit, so the period is set on the Operator's provider object instead. Whichever of the two objects has the
+setting is called its holder.
 """
 
 from collections.abc import Callable
@@ -36,6 +40,7 @@ Edit = Callable[[Object, str], Object]
 
 
 def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list[Step]:
+    """Return a step for each controller whose period is too long, unless the config file asks for a longer one."""
     wants_longer_period = site.sync_period and parse_duration(site.sync_period) > parse_duration(RECOMMENDED)
     if wants_longer_period or not site.enforced:
         return []
@@ -53,6 +58,7 @@ def shorten_steps(client: Client, controllers: list[Object], site: Site) -> list
 
 
 def restore_steps(client: Client, controllers: list[Object]) -> list[Step]:
+    """Return a step for each controller whose period `install` has changed."""
     steps = []
     for deployment, image in running(controllers, registry.PROVIDERS):
         kind, namespace, name = _holder(client, deployment)

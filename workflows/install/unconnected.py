@@ -1,6 +1,8 @@
-"""The clusters that `install` has not connected: what that means, and which checks must wait for `connect`.
+"""The clusters that `install` has not connected yet, as with --no-connect.
 
-Their config file keeps its preconditions. Without them, a run could erase a volume that it cannot see.
+Runs have no access to such a cluster until `connect` is run, so the `doctor` checks that need access are postponed and
+do not fail the installation. The config file keeps its preconditions, although they cannot pass yet. Without them, a
+run could erase a volume that it cannot see.
 """
 
 from collections.abc import Sequence
@@ -19,7 +21,7 @@ def names(clusters: Sequence[Cluster]) -> list[str]:
 
 def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
     """Return the facts without those that need access to these clusters."""
-    waiting = names(clusters)
+    unconnected = names(clusters)
     secrets: set[str] = set()
     for cluster in clusters:
         secrets.update(account.secret for account in accounts_of(facts.site, cluster))
@@ -29,12 +31,14 @@ def postponed(facts: Facts, clusters: Sequence[Cluster]) -> Facts:
             accesses.append(replace(access, reviews=(), unknown="it awaits `connect`"))
         else:
             accesses.append(access)
-    health_checks = [result for result in facts.health_checks if f"{result.namespace}/{result.cluster}" not in waiting]
+    health_checks = [
+        result for result in facts.health_checks if f"{result.namespace}/{result.cluster}" not in unconnected
+    ]
     return replace(
         facts,
         awaited_secrets=frozenset(secrets),
         access=tuple(accesses),
         health_checks=tuple(health_checks),
-        volumes={name: survey for name, survey in facts.volumes.items() if name not in waiting},
-        undrained={name: survey for name, survey in facts.undrained.items() if name not in waiting},
+        volumes={name: survey for name, survey in facts.volumes.items() if name not in unconnected},
+        undrained={name: survey for name, survey in facts.undrained.items() if name not in unconnected},
     )

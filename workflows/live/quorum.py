@@ -32,7 +32,7 @@ def lost_quorum(situation: Situation) -> Iterator[Insight]:
         return
     down = [machine for machine in members if _is_down(machine, poll)]
     alive = len(members) - len(down)
-    spare = alive - quorum(len(members))
+    spare = alive - quorum(len(members))  # how many more members can fail
     if any(pool.etcd_healthy for pool in poll.snapshot.pools) and not is_unreachable(poll.snapshot):
         # A kubelet that reports NotReady is running, and the provider says that its etcd member is too.
         spare += sum(machine.node_ready is Ready.FALSE and "Etcd" not in machine.cause for machine in down)

@@ -138,6 +138,5 @@ def knows_stops(situation: Situation) -> bool:
         return False
     if last_outcome is None or last_outcome.run == request.submission.uid or last_outcome.at <= request.began_at:
         return True
-    return last_outcome.workflow.startswith(
-        finishing_prefix(situation)
-    )  # any other run without a request follows a downgrade
+    # A run that only finishes a machine records no request. Any other run without one means a downgrade.
+    return last_outcome.workflow.startswith(finishing_prefix(situation))

@@ -129,6 +129,8 @@ def _sets_until_settled(
     """Yield the name of each of the pool's MachineSets once, until its controller confirms the pause.
 
     A reconcile that began earlier may create another MachineSet until the Paused condition turns True.
+
+    Without `wait`, the MachineSets are listed only once.
     """
     kind = pool_kind(pool.kind, pool.provider)
     seen: set[str] = set()

@@ -57,6 +57,7 @@ def in_parallel(poll: Poll, released: Collection[Pool]) -> tuple[Pool, ...]:
 
 
 def warnings(poll: Poll, released: Sequence[Pool]) -> Iterator[str]:
+    """Yield the risks of resuming these pools: machines that are already down, and parallel rollouts over budget."""
     snapshot = poll.snapshot
     down = [machine.name for machine in snapshot.machines if machine.deleting_since is None and not is_ready(machine)]
     if down and (not is_gated(snapshot) or active_overrides(snapshot)):

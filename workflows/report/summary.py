@@ -27,7 +27,10 @@ HEADING = ("MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", "WAITED 
 LIMIT = 2_000
 """The most characters of one message."""
 NOTABLE_RULES = ("act", "G4", "G6")
-"""The rules whose findings are shown even if they cost no time, besides those that warn. See docs/rules.md."""
+"""The rules whose findings are shown even if they cost no time, besides those that warn.
+
+They report a remediation, an unreliable view of the cluster, and a machine that belongs to no pool.
+"""
 
 
 class Advice(NamedTuple):

@@ -16,13 +16,14 @@ from workflows.terminal.options import Target
 
 
 def limits_ahead(client: Client, target: Target) -> list[Finding]:
+    """Return a warning if the rollout would outlast the run's deadline, and one if it would outgrow its Workflow."""
     try:
         mode = installed_mode(client, target.namespace, target.parameters)
         parameters = mode.applied_to(target.parameters, target.given)
         snapshot = Observer(client, client, parameters).poll()
-        stored, _ = LeaseLock(client, client, parameters).peek()
+        lease_state, _ = LeaseLock(client, client, parameters).peek()
     except KubeError:
         return []  # submitting needs no right to read the cluster, and the run gives the same warnings
-    poll = Poll(snapshot, with_history(RunState(started_at=snapshot.taken_at), stored), parameters)
+    poll = Poll(snapshot, with_history(RunState(started_at=snapshot.taken_at), lease_state), parameters)
     deadline = parameters.deadline or mode.deadline
     return [*past_the_deadline(poll, deadline, timedelta(0)), *fills_the_workflow(poll, 0)]

@@ -1,4 +1,8 @@
-"""Check that a workflow controller picks up the runs: by its namespace, and by its instance ID."""
+"""Check that a workflow controller picks up the runs: by its namespace, and by its instance ID.
+
+A cluster can have several Argo controllers. Each may be restricted to one namespace, and handles only the Workflows
+that are labelled with its instance ID. If none is responsible for a run, the run never starts and reports no error.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -52,7 +56,9 @@ def controller(facts: Facts) -> Iterator[Row]:
 def _none_responsible(facts: Facts) -> Row:
     argo = facts.site.argo
     wanted = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
-    reasons = [f"{describe(deployment)} {_mismatch(facts, deployment)}" for deployment in running(facts, IMAGE)]
+    reasons = [
+        f"{describe(deployment)} {_why_it_ignores_runs(facts, deployment)}" for deployment in running(facts, IMAGE)
+    ]
     seen = f"no controller picks up runs with {wanted}: {'; '.join(reasons)}"
     return bad(seen, f"edit argo in rollout.yaml, then {EXPORT}")
 
@@ -75,8 +81,8 @@ def responsible(facts: Facts) -> list[Controller]:
     errors = []
     for deployment in sorted(running(facts, IMAGE), key=_is_ready, reverse=True):
         try:
-            if not _mismatch(facts, deployment):
-                controllers.append(_controller(facts, deployment))
+            if not _why_it_ignores_runs(facts, deployment):
+                controllers.append(_read_controller(facts, deployment))
         except KubeError as error:
             errors.append(error)
     if errors and not controllers:
@@ -88,20 +94,20 @@ def _is_ready(deployment: Object) -> bool:
     return bool(whole(deployment, "status", "readyReplicas"))
 
 
-def _controller(facts: Facts, deployment: Object) -> Controller:
+def _read_controller(facts: Facts, deployment: Object) -> Controller:
     return Controller(deployment, facts.get(CONFIG_MAP, *config_map_of(deployment)) or {})
 
 
-def _mismatch(facts: Facts, deployment: Object) -> str:
+def _why_it_ignores_runs(facts: Facts, deployment: Object) -> str:
     """Return why this Argo workflow controller would ignore the runs, or "" if it would pick them up.
 
     Its ConfigMap is not read if its command-line flags already restrict it to another namespace.
     """
     argo = facts.site.argo
-    namespace = managed_namespace(deployment) or _controller(facts, deployment).namespace
+    namespace = managed_namespace(deployment) or _read_controller(facts, deployment).namespace
     if namespace not in ("", argo.namespace):
         return f"watches only namespace {namespace}"
-    instance_id = _controller(facts, deployment).instance_id
+    instance_id = _read_controller(facts, deployment).instance_id
     return "" if instance_id == (argo.instance_id or "") else f"has {_describe_instance(instance_id, 'instanceID')}"
 
 

@@ -1,4 +1,9 @@
-"""Check for workflow controller settings that affect runs and that the WorkflowTemplate cannot override."""
+"""Check for workflow controller settings that affect runs and that the WorkflowTemplate cannot override.
+
+Argo merges the `workflowDefaults` of its controller's ConfigMap into every Workflow, so settings that were meant for
+other Workflows also reach the runs. A setting that is known to break runs fails the check. One that only may is a
+warning.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -83,6 +88,7 @@ class Effect(NamedTuple):
 
 
 def defaults(facts: Facts) -> Iterator[Row]:
+    """Yield a row for each setting that affects runs, or one passing row if there is none."""
     controllers = responsible(facts)
     if not controllers:
         yield unknown("no Deployment runs a controller for the runs, so its settings are unknown")

@@ -8,6 +8,7 @@ from workflows.doctor.rows import Row, bad, good, unknown
 
 
 def accounts(facts: Facts) -> Iterator[Row]:
+    """Report whether each cluster is connected, and whether each of its accounts works."""
     rows: list[Row] = []
     for access in facts.access:
         rows += _rows(access, enforced=facts.site.enforces(access.cluster))

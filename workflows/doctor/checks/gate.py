@@ -1,4 +1,9 @@
-"""Check that the admission gate is in effect, that no override is open, and that no binding is left over."""
+"""Check that the admission gate is in effect, that no override is open, and that no binding is left over.
+
+The gate has three parts: an admission policy for each namespace, and a binding and a RolloutPermit for each Cluster.
+Their existence does not prove that it works, so `doctor` also sends a probe: a dry-run write that the policy must
+reject.
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -74,6 +79,7 @@ def policy(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def namespace_label(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Fail if a label on the Cluster's Namespace has switched the gate off."""
     if label(facts.get(NAMESPACE, EVERYWHERE, cluster.namespace) or {}, GATE_LABEL) == GATE_DISABLED:
         seen = f"{_name(cluster)} is not gated: its Namespace has the label {GATE_LABEL}={GATE_DISABLED}"
         yield bad(seen, f"kubectl label namespace {cluster.namespace} {GATE_LABEL}-")
@@ -115,6 +121,7 @@ def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def _known_gap(facts: Facts, cluster: Cluster) -> Gap | None:
+    """Return why the applied policy does not hold the control plane, or None if it does or that is unknown."""
     try:
         return control_plane_gap(facts, cluster, applied=True)
     except KubeError:
@@ -137,23 +144,25 @@ def leftovers(facts: Facts) -> Iterator[Row]:
 
     The binding would block the cluster's rollouts forever, because runs in watch mode grant no permits.
     """
-    watched = {}
+    cluster_by_binding = {}
     for cluster in facts.site.clusters:
         if not facts.site.enforces(cluster):
-            watched[binding_name(cluster.namespace, cluster.name)] = cluster
-            watched[protection.binding_name(cluster.namespace, cluster.name)] = cluster
+            cluster_by_binding[binding_name(cluster.namespace, cluster.name)] = cluster
+            cluster_by_binding[protection.binding_name(cluster.namespace, cluster.name)] = cluster
     try:
-        left = [name for name in watched if facts.get(BINDING, EVERYWHERE, name)]
+        leftover_bindings = [name for name in cluster_by_binding if facts.get(BINDING, EVERYWHERE, name)]
     except NotServed:
-        left = []  # this Kubernetes is too old to have bindings
-    for name in left:
-        seen = f"{_name(watched[name])} is in watch mode but still has a binding; deleting it releases all held pools"
+        leftover_bindings = []  # this Kubernetes is too old to have bindings
+    for name in leftover_bindings:
+        cluster = cluster_by_binding[name]
+        seen = f"{_name(cluster)} is in watch mode but still has a binding; deleting it releases all held pools"
         yield bad(seen, f"kubectl delete {BINDING.name.lower()} {name}")
-    if not left:
+    if not leftover_bindings:
         yield good("no watch-mode cluster has a binding")
 
 
 def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Fail for each override from `gate open` that can still admit a removal."""
     close = cli_hint("gate close", cluster.name, cluster.namespace)
     rows = []
     for override in parse_gate(_permit(facts, cluster) or {}).overrides:

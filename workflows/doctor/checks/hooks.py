@@ -18,6 +18,7 @@ def claims_and_secrets(facts: Facts) -> Iterator[Row]:
 
 
 def _check_need(facts: Facts, hook: str, need: Need) -> Row:
+    """Check one claim, Secret or key of a Secret that a hook's pod needs."""
     namespace = facts.site.argo.namespace
     subject = f"hook {hook}: {need.kind.name} {namespace}/{need.name}"
     describe = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
@@ -40,6 +41,7 @@ def _check_need(facts: Facts, hook: str, need: Need) -> Row:
 
 
 def _waits_for_a_pod(facts: Facts, claim: Object) -> bool:
+    """Return whether the claim's StorageClass binds a volume only once a pod uses the claim."""
     class_name = text(claim, "spec", "storageClassName")
     if not class_name:
         return False

@@ -22,6 +22,7 @@ _LENIENT = (None, "privileged", "baseline")
 
 
 def admitted(facts: Facts) -> Iterator[Row]:
+    """Check the executor and the EventBus, if their namespace asks for the Pod Security level `restricted`."""
     name = facts.site.argo.namespace
     if facts.get(NAMESPACE, EVERYWHERE, name) is None:
         yield unknown(f"namespace {name} does not exist, so its labels are unknown")
@@ -59,6 +60,10 @@ def _check_event_bus(facts: Facts) -> Iterator[Row]:
 
 
 def _check_executor(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
+    """Check the security context that each responsible controller gives to Argo's containers.
+
+    `level` describes the namespace's label for the messages. Unless the label is `enforced`, a violation only warns.
+    """
     controllers = responsible(facts)
     if not controllers:
         yield unknown(f"{level}; no Deployment runs a controller for the runs, so executor.securityContext is unknown")

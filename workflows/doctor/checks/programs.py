@@ -40,7 +40,8 @@ def argo_events(facts: Facts) -> Iterator[Row]:
 def gates(facts: Facts) -> Iterator[Row]:
     """Check that in-place updates are enabled in Cluster API's core if a provider enables them.
 
-    Otherwise the provider's machines wait for an update that the core never performs. Warn if they meet storage.
+    Otherwise the provider's machines wait for an update that the core never performs. Also warn if they are enabled
+    while a cluster has `storage` entries, because an in-place update does not drain the Node.
     """
     core = running(facts, CAPI)
     images = dict.fromkeys(adapter.image for adapter in facts.adapters)

@@ -30,6 +30,7 @@ _POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
 def pools(facts: Facts) -> Iterator[Row]:
+    """Check that the policies match the export, and that they are in effect for each protected cluster."""
     site = facts.site
     for namespace in site.namespaces:
         differences = list(_differences(facts, namespace))
@@ -40,6 +41,7 @@ def pools(facts: Facts) -> Iterator[Row]:
 
 
 def prerequisites(facts: Facts) -> Iterator[Row]:
+    """Check the parts that do not need the policies to be installed yet."""
     site = facts.site
     for cluster in site.clusters:
         yield from _check_deletion_mark(facts, cluster)
@@ -60,6 +62,7 @@ def _differences(facts: Facts, namespace: str) -> Iterator[Row]:
 
 
 def _check_cluster(facts: Facts, cluster: Cluster, *, as_exported: bool) -> Iterator[Row]:
+    """Check one cluster's settings and probe. `as_exported` is whether its namespace's policies match the export."""
     site = facts.site
     where = f"{cluster.namespace}/{cluster.name}"
     permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) if site.enforces(cluster) else None
@@ -82,6 +85,7 @@ def _report_probe(proof: Proof, where: str, *, as_exported: bool) -> Iterator[Ro
 
 
 def _settings(permit: Object) -> list[str | None]:
+    """Return the labels and annotations in which a RolloutPermit carries the settings of `protect`."""
     return [
         label(permit, BUDGET_LABEL),
         label(permit, STEP_LABEL),
@@ -91,6 +95,7 @@ def _settings(permit: Object) -> list[str | None]:
 
 
 def _check_deletion_mark(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Fail if the Cluster has the annotation that allows its deletion despite `protect: strict`."""
     if not facts.site.is_strict(cluster):
         return
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
@@ -100,7 +105,7 @@ def _check_deletion_mark(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def _check_held_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
-    """Warn of what would remove the machines of a held pool without a run."""
+    """Warn if an autoscaler or a MachineHealthCheck acts on a pool whose scale-downs `protect: strict` holds."""
     held = strict.held_pools(facts.site, cluster)
     if not held:
         return

@@ -1,4 +1,9 @@
-"""Checks that each cluster's control-plane provider is the configured one and can be gated."""
+"""Checks that each cluster's control-plane provider is the configured one and can be gated.
+
+Providers remove a machine with different requests, and the admission policy is generated for one of them. With the
+wrong provider, release or ServiceAccount, the policy is active but never matches. That is called a gap. An adapter
+describes one supported provider.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -116,7 +121,10 @@ def _check_talosctl(facts: Facts, tag: str) -> Row:
 
 
 def control_plane_gap(facts: Facts, cluster: Cluster, *, applied: bool) -> Gap | None:
-    """Return why the applied policy, or the one to be exported, cannot hold the control plane. Raises KubeError."""
+    """Return why the gate cannot hold the control plane, or None. Raises KubeError.
+
+    The policy that `export` would write is always judged. With `applied`, so is the one in the cluster.
+    """
     adapter = live_adapter(facts, cluster)
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
     pool = _control_plane_subject(live_cluster or {}, adapter)
@@ -177,7 +185,7 @@ def _applied_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 
 
 def of_watched_clusters(facts: Facts) -> Iterator[Row]:
-    """Warn about a release that keeps a cluster in watch mode."""
+    """Warn about each cluster in watch mode whose provider is too old to be gated."""
     for cluster in facts.site.clusters:
         adapter = facts.site.adapter_of(cluster)
         if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):

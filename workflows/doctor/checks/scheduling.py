@@ -1,6 +1,9 @@
 """Check that nothing which a rollout depends on is tied to one Node of a cluster that manages itself.
 
 That Node is wiped like the others, and the controller that should reinstall it would be gone with it.
+
+A Deployment can be tied to a Node in three ways: it can be scheduled nowhere else, its settings contain the Node's
+address, or it keeps data on the Node's disk.
 """
 
 import re

@@ -1,4 +1,9 @@
-"""Check that a commit starts a run: the objects of Argo Events are ready, and the last change triggered one."""
+"""Check that a commit starts a run: the objects of Argo Events are ready, and the last change triggered one.
+
+The trigger has three parts. An EventSource watches the control planes, an EventBus carries its events, and a Sensor
+creates a run for each new generation of a control plane. The run's name follows from that generation, so `doctor` can
+look for it.
+"""
 
 from collections.abc import Iterator
 
@@ -29,6 +34,7 @@ OWN_BUS = f"{GRANT}  # but if it belongs to another installation, use an EventBu
 
 
 def parts(facts: Facts) -> Iterator[Row]:
+    """Check that the EventBus, each Sensor and each EventSource exist and are ready."""
     site = facts.site
     if not site.events.enabled:
         yield good(BY_HAND)
@@ -119,6 +125,7 @@ def _control_planes(facts: Facts, namespace: str) -> Iterator[Object]:
 
 
 def _check_generation(facts: Facts, generation: ControlPlaneGeneration, run: Object | None) -> Row:
+    """Check that this generation has had a run, or explain why it has none."""
     decision = judge(generation, run is not None, facts.now)
     if run is not None:
         return good(f"{generation} started {generation.run}, {text(run, 'metadata', 'creationTimestamp')}")

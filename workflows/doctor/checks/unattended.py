@@ -1,4 +1,7 @@
-"""Checks of what goes wrong while nobody looks: the backstop, and the dates at which something expires."""
+"""Checks for unattended operation: the backstop is scheduled, and no credential is about to expire.
+
+The backstop is a CronWorkflow that starts missed runs and can continue interrupted ones.
+"""
 
 import base64
 from collections.abc import Iterable, Iterator
@@ -23,6 +26,7 @@ from workflows.site import Cluster
 
 
 def backstop(facts: Facts) -> Iterator[Row]:
+    """Check that the backstop is configured, and that its CronWorkflow exists and is not suspended."""
     namespace = facts.site.argo.namespace
     cron = facts.get(CRON_WORKFLOW, namespace, BACKSTOP)
     subject = f"CronWorkflow {namespace}/{BACKSTOP}"
@@ -41,6 +45,7 @@ def backstop(facts: Facts) -> Iterator[Row]:
 
 
 def expiries(facts: Facts) -> Iterator[Row]:
+    """Warn of each talosconfig, kubeconfig and machine certificate that expires soon."""
     site = facts.site
     rows = []
     machines = _machine_dates(facts)

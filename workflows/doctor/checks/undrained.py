@@ -1,4 +1,8 @@
-"""Check that no application runs on a control-plane Node that is removed without a drain."""
+"""Check that no application runs on a control-plane Node that is removed without a drain.
+
+Sidero Labs' Talos provider removes control-plane machines without draining them. PodDisruptionBudgets do not protect
+the applications on those Nodes, and a database's primary stops without a switchover.
+"""
 
 from collections.abc import Iterator
 
@@ -19,6 +23,7 @@ def applications(facts: Facts) -> Iterator[Row]:
 
 
 def _row(site: Site, cluster: Cluster, undrained: Undrained) -> Row:
+    """Return the result for one cluster. If its pods could not be read, advise how to give runs access to them."""
     if not undrained.warning:
         return good("the control-plane Nodes are tainted, and run no application")
     if not undrained.error:

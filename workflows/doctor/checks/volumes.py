@@ -1,4 +1,8 @@
-"""Check that rollout.yaml accounts for every bound volume."""
+"""Check that rollout.yaml accounts for every bound volume.
+
+A volume is accounted for if `storage` or `volumes` says what protects its data during a replacement. A cluster's survey
+lists the other volumes as questions, each with the config lines that would answer it.
+"""
 
 from collections.abc import Iterator
 
@@ -9,6 +13,7 @@ from workflows.doctor.rows import Mark, Row, good, unknown
 
 
 def accounted(facts: Facts) -> Iterator[Row]:
+    """Report each cluster's survey, or the error message that takes its place if the volumes were unreadable."""
     for cluster, survey in facts.volumes.items():
         if isinstance(survey, str):
             seen = f"{cluster}: its volumes could not be read from this machine: {survey}"

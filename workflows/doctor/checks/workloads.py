@@ -1,4 +1,8 @@
-"""Suggest `preconditions.workloads`, and check that the applied CRD can store what it records."""
+"""Suggest `preconditions.workloads`, and check that the applied CRD can store what it records.
+
+With that key, a run stores each Node's baseline in the RolloutPermit. The API server drops the fields that a CRD does
+not declare, so the CRD of an earlier release would lose the baseline.
+"""
 
 from collections.abc import Iterator
 
@@ -14,6 +18,7 @@ _APPLY_CRD = f"capi-rollout export && kubectl apply -f overlay/management/capi-r
 
 
 def comparison(facts: Facts) -> Iterator[Row]:
+    """Check the CRD if the key is true. Warn if the key is absent, but accept an explicit false."""
     preconditions = facts.site.preconditions
     if not facts.site.enforced:
         yield good("not needed: no cluster is in enforce mode")
