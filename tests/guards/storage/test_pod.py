@@ -10,11 +10,13 @@ from unittest.mock import Mock
 import pytest
 
 from guards.exits import Exit
+from guards.kube.errors import Forbidden, Unreachable
 from guards.shared.hooks import ENTRY, SKIP, Phase
 from guards.shared.refusal import Refusal, parse_refusal
 from guards.shared.remedies import Step as Instruction
 from guards.shared.remedies import safe
 from guards.shared.storage import ACCESS, encode_storage
+from guards.shared.text import printable
 from guards.shared.workload_access import KUBECONFIGS, Grant, storage_secret
 from guards.storage import pod, trial
 from guards.storage.accounts import Accounts
@@ -176,3 +178,64 @@ def test_trial_reads_thirty_nodes(count, more):
     call = Call(WIPED, MACHINE, Mock(), Mock(), pytest.fail, print)
     lines = trial.at_stake(call, Mock(record=lambda _: {}), [f"node-{number}" for number in range(count)])
     assert list(lines) == ["rook keeps nothing on the 30 Nodes that were read", *more]
+
+
+@pytest.fixture
+def offline(tmp_path, monkeypatch):
+    """A pod whose clients and sequence are mocks, and whose clock stands at 1000."""
+    parts = SimpleNamespace(require=Mock(), sequence=Mock(), outputs=tmp_path / "argo/outputs", log=tmp_path / "log")
+    parts.sequence.return_value.run.return_value = "receipt"
+    monkeypatch.setattr(Accounts, "client", Mock())
+    monkeypatch.setattr(Accounts, "require", parts.require)
+    monkeypatch.setattr(pod, "Sequence", parts.sequence)
+    for module in (pod, trial):
+        monkeypatch.setattr(module, "profile_of", lambda entry: PROFILE)
+        monkeypatch.setattr(module, "require_read_only", Mock())
+    encoded = base64.b64encode(json.dumps(MACHINE | {ENTRY: encode_storage([WIPED]), "nodes": "a"}).encode()).decode()
+    parts.run = lambda verb: pod.Pod(tmp_path, parts.outputs, parts.log, pytest.fail, lambda: 1000).main(verb, encoded)
+    return parts
+
+
+@pytest.mark.parametrize(
+    ("verb", "secrets", "deadlines"),
+    [
+        (ACCESS, [CHANGER], []),
+        ("beforeMachine", [KUBECONFIGS], [1300]),
+        ("afterMachine", [], [1900]),
+        ("trial beforeMachine", [KUBECONFIGS], []),
+    ],
+)
+def test_permissions_are_reviewed_only_before_the_machine_goes(offline, verb, secrets, deadlines):
+    assert offline.run(verb) is Exit.DONE
+    assert [review.args[1] for review in offline.require.call_args_list] == secrets
+    assert [run.args[0] for run in offline.sequence.return_value.run.call_args_list] == deadlines
+    assert (offline.outputs / "result").exists() is bool(deadlines)
+
+
+def test_value_that_the_run_did_not_pass_is_empty(offline):
+    offline.outputs.mkdir(parents=True)
+    offline.run("afterMachine")
+    assert offline.sequence.call_args.args[1].values["successor"] == ""
+
+
+def test_long_refusal_is_cut_for_the_message_and_for_the_log(offline, capsys):
+    offline.sequence.side_effect = Refused("x" * 9000)
+    assert offline.run("afterMachine") is Exit.REFUSED
+    assert offline.log.read_text() == printable("x" * 9000, 1200)
+    assert capsys.readouterr().out.split()[-1] == printable("x" * 9000, 8000)
+
+
+@pytest.mark.parametrize("error", [Forbidden, Unreachable])
+def test_trial_reports_a_failed_request(offline, error):
+    offline.require.side_effect = error("list nodes")
+    assert offline.run("trial afterMachine") is Exit.REFUSED
+    assert offline.log.read_text() == "list nodes"
+
+
+def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
+    monkeypatch.setattr("sys.stdout", stdout := Mock())
+    monkeypatch.setattr(pod, "threading", threading := Mock())
+    pod._log("purge osd.0")
+    pod.Pod().sleep(5)
+    stdout.flush.assert_called_once()
+    threading.Event().wait.assert_called_once_with(5)

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.shared.workload_access import LOCAL_VOLUMES
-from guards.storage.volumes import MOST_NAMESPACES, local_volumes
+from guards.storage.volumes import MOST_NAMESPACES, Source, local_volumes, read_node, read_volume
 from tests.support.storage.cloudnativepg import VOLUMES, World, on
 
 CSI, LOCAL, HOST_PATH = {"csi": {"driver": "any"}}, {"local": {"path": "/a"}}, {"hostPath": {"path": "/a"}}
@@ -82,3 +82,28 @@ def test_paths_without_affinity_are_found_in_any_number_of_namespaces() -> None:
             "pods", name, name, spec={"nodeName": "w2", "volumes": [{"persistentVolumeClaim": {"claimName": name}}]}
         )
     assert nodes_of(world) == ["w2"] * len(names)
+
+
+def test_identity_and_source_of_a_volume_are_read() -> None:
+    attributes = {"server": "nas", "clusterID": "ceph", "example.org/a/placementCount": "1"}
+    csi = {"driver": "any", "volumeAttributes": attributes, "nodeStageSecretRef": {"namespace": "rook"}}
+    world = World([])
+    world.claim("data", {"csi": csi})
+    item = world.objects[VOLUMES, "pv-data"]
+    item["metadata"] |= {"annotations": {"EXPORT_block": ""}, "deletionTimestamp": "2026-06-01T00:00:00Z"}
+    volume = read_volume(item)
+    assert (volume.name, volume.uid, volume.version, volume.deleting) == ("pv-data", "uid-2", "1", True)
+    assert volume.source == Source("any", "nas", True, "ceph", "rook", has_one_replica=True)
+
+
+@pytest.mark.parametrize(
+    ("attributes", "expected"), [({"dataLocality": "strict-local"}, True), ({"repl": "2", "other": "1"}, False)]
+)
+def test_attributes_that_show_a_single_replica(attributes: dict, expected: bool) -> None:
+    item = World([]).add(VOLUMES, "pv", spec={"csi": {"volumeAttributes": attributes}})
+    assert read_volume(item).source.has_one_replica is expected
+
+
+def test_addresses_of_a_node_are_read() -> None:
+    item = World([]).add("nodes", "w1", status={"addresses": [{"address": "10.0.0.1"}]})
+    assert read_node(item).addresses == ("10.0.0.1",)
