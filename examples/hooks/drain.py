@@ -1,6 +1,6 @@
 """Move applications off a Talos control-plane Node, which its provider usually deletes without a drain.
 
-Put these hooks under the cluster's `controlPlane`:
+Put these hooks under the cluster's `controlPlane`, beside its `name`, and run `capi-rollout install` again:
 
     hooks:
       beforeMachine:
@@ -27,7 +27,7 @@ The drain is partial, because every check must still pass afterwards. These pods
 - Pods with the label `cluster.x-k8s.io/drain: skip`. Set it on an application that has a check but fits on no
   other Node.
 
-After `seconds`, the hook uncordons the Node and fails. Keep that below the hook's `timeout`, which is 10m by default.
+After `seconds`, the hook uncordons the Node and fails. Give it as a plain number, below the hook's `timeout` of 10m.
 After Argo's Terminate, the Node can stay cordoned until the next rollout.
 
 The hook has not been tested on real Talos nodes, or with a real CloudNativePG.

@@ -16,6 +16,7 @@ from itertools import chain
 from guards.shared.rules import PRECONDITIONS, RuleId
 
 _WAIVER = re.compile(r"([a-z-]+)(?:/([-A-Za-z0-9._*/]{1,320}))?")
+_WORKLOAD_NAME = re.compile(r"(label|resource)/.+|[-a-z0-9*]+/[-a-z0-9.*]+|[^/]*\*[^/]*")
 _ENTRY = re.compile(r"([A-Za-z]+)(?:=([a-z0-9][-a-z0-9.]{0,252}))?")
 
 
@@ -65,6 +66,9 @@ def valid_waiver(text: str) -> str:
     if not match or match[1] not in WAIVABLE:
         rules = ", ".join(WAIVABLE)
         raise ValueError(f"{text!r} is not RULE or RULE/NAME, where NAME may contain * and RULE is one of {rules}")
+    if match[1] == "workload" and match[2] and not _WORKLOAD_NAME.fullmatch(match[2]):
+        forms = "workload/NAMESPACE/NAME, workload/label/KEY or workload/resource/NAME"
+        raise ValueError(f"{text!r} can match nothing; write {forms}")
     return text
 
 

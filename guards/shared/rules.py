@@ -220,7 +220,6 @@ GATE = {
         is_routine=True,
         headline="A workload does not work after a replacement",
         awaits="the workloads of a replaced Node",
-        advice="fix the workload, or revert the commit if that has broken it",
         blames_hooks=False,
         has_wait_notice=True,
     ),

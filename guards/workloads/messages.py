@@ -20,7 +20,7 @@ def too_few(ready: int, expected: int) -> str:
 
 def broken_pod(owner: Workload | Controller, problem: str, pod: Pod, claims: Sequence[StrandedClaim]) -> Regression:
     state = f"on Node {pod.node} is not Ready" if pod.node else "is not scheduled"
-    text = f"{owner} {problem}: pod {pod.name} {state} ({printable(pod.reason, REASON_LIMIT)})"
+    text = f"{owner} {problem}; pod {pod.name} {state} ({printable(pod.reason, REASON_LIMIT)})"
     remedies = [_describing("pod", pod.name, pod.namespace)]
     for claim in claims:
         text += f", and its claim {pod.namespace}/{claim.name} is bound to a volume of the replaced Node {claim.node}"

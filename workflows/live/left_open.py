@@ -12,15 +12,16 @@ from guards.core.explain.retry_runs import NO_FAILING_CHECK, retry_runs
 from guards.core.explain.skipping import as_stored, closing
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.checks import checks_of, is_failing
-from guards.core.gate.conditions.comparisons import owes_workloads
+from guards.core.gate.conditions.comparisons import REVERTING, accepting_the_loss, owes_workloads
 from guards.core.gate.conditions.hooks import successor_of
 from guards.core.gate.conditions.records import only_a_run_closes
 from guards.core.hosts.tracking import is_any_host_awaited, reads_servers
 from guards.core.replacements import Replacement
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Wait
 from guards.shared.hooks import Phase
-from guards.shared.remedies import Remedy, without_the_lead
+from guards.shared.remedies import Purpose, Remedy, without_the_lead
 from guards.shared.rules import PRECONDITIONS
+from guards.shared.text import clauses
 from workflows.live.insight import Insight, Level, notice
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.quorum import lost_quorum
@@ -69,11 +70,18 @@ def _unclosed_replacement(situation: Situation, record: Replacement, start: tupl
         details.append(last_wait)
         impact += f" {last_wait}"
 
+    fixes: list[Remedy] = []
+    if wait := _last_failed_comparison(situation, record):
+        details += clauses(f"At its end, {wait.text}")
+        fixes += [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == REVERTING]
+
     commands: list[str] = []
     for remedy in start:
         commands += remedy.commands
     by_hand = () if any(lost_quorum(situation)) else closing(situation.poll, record)
-    if by_hand:
+    if by_hand and record.awaits_only_workloads:
+        commands += accepting_the_loss(situation.poll, record).commands
+    elif by_hand:
         impact += f" Closing it by hand discards {record.closing_discards}."
         commands += by_hand[-1].commands
     # `unfinished_revert` offers the other retries.
@@ -86,8 +94,16 @@ def _unclosed_replacement(situation: Situation, record: Replacement, start: tupl
         commands=tuple(commands),
         headline="A replacement is still open, and no run is active",
         details=tuple(details),
-        remedies=(*start, *retries, *by_hand),
+        remedies=(*fixes, *start, *retries, *by_hand),
     )
+
+
+def _last_failed_comparison(situation: Situation, record: Replacement) -> Wait | None:
+    """Return what the last run reported about the replacement's workloads, if they did not work."""
+    progress = situation.lease_state.progress
+    if progress is None or not owes_workloads(situation.poll, record):
+        return None
+    return next((wait for wait in progress.waits if wait.rule == "workload" and wait.key == record.name), None)
 
 
 def unfinished_revert(situation: Situation) -> Iterator[Insight]:

@@ -87,3 +87,13 @@ def test_printed_skip_accepts_the_loss_once():
     assert Terminal(lab).run(f"capi-rollout {command} --yes").exit == 3
     lab.rerun(900)
     assert lab.removed == ["w-1", "w-2"]
+
+
+def test_explain_has_the_cause_and_the_revert_during_the_run_and_after_a_stop():
+    lab = held()
+    during = lab.explain(lab.runs[0])
+    lab.stop_run()
+    for advice in (during, lab.explain(lab.runs[0])):
+        print(advice)
+        for part in ("DaemonSet shop/driver", "CrashLoopBackOff", "revert it", "--workloads"):
+            assert part in advice

@@ -19,6 +19,9 @@ from guards.shared.durations import format_duration
 from guards.shared.preconditions import how_to_waive
 from guards.shared.remedies import Remedy, Risk, Step, new_run, safe
 
+REVERTING = safe("if a commit has broken the workload, revert it, and commit a correction only once that is rolled out")
+"""For a correction, Cluster API would remove another machine that works, before the successor that does not."""
+
 
 def owes_workloads(poll: Poll, record: Replacement) -> bool:
     """Return whether the replacement is complete only once its baseline works again."""
@@ -93,9 +96,9 @@ def _failure(poll: Poll, record: Replacement, reading: ComparisonReading, about:
     remedies = list(first.remedies)
     for regression in others:
         remedies += regression.remedies[1:]  # one inspection is enough, but each stranded claim needs its command
-    remedies += [accepting, _waiving(poll, first)]
+    remedies += [REVERTING, accepting, _waiving(poll, first)]
     reason = "; ".join(regression.text for regression in reading.regressions)
-    return replace(wait, reason=f"after {record}, {reason}", remedies=tuple(remedies))
+    return replace(wait, reason=reason, remedies=tuple(remedies))
 
 
 def _waiving(poll: Poll, regression: Regression) -> Remedy:

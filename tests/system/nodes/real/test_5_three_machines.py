@@ -156,7 +156,7 @@ def test_commit_that_breaks_the_daemonset_costs_one_machine_and_is_reverted(lab:
         pod = wait_for("the DaemonSet keeps crashing", lambda: crashing_driver(lab), 1500)
         broken = pod["spec"]["nodeName"]
         assert holds(lab.workload.get(f"node/{broken}"), "Ready")
-        hold = f"default/driver does not work on the new Node: pod {pod['metadata']['name']} on Node {broken}"
+        hold = f"default/driver does not work on the new Node; pod {pod['metadata']['name']} on Node {broken}"
         wait_for("the run names the pod", lambda: hold in run.output)
         assert f"describe pod {pod['metadata']['name']}" in explain(lab)
 

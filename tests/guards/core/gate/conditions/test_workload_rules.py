@@ -7,7 +7,7 @@ import pytest
 from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import kept_baseline, known_baseline, with_baseline
 from guards.core.gate.conditions.checks import ROUTINE
-from guards.core.gate.conditions.comparisons import comparison_of, comparison_waits
+from guards.core.gate.conditions.comparisons import REVERTING, comparison_of, comparison_waits
 from guards.core.gate.conditions.records import only_a_run_closes, open_replacements
 from guards.core.gate.conditions.workloads import baseline_waits, is_unreadable, needs_a_baseline, workload_waits
 from guards.core.gate.machines.removals import Loss
@@ -144,7 +144,7 @@ def test_regressions_get_one_inspection_every_fix_and_the_ways_to_accept_them():
     (wait,) = comparison_waits(poll, RECORD)
     *fixes, accept, waive = wait.remedies
     assert wait.reason.endswith("web is down; db is down")
-    assert fixes == [*WEB.remedies, other.remedies[1]]
+    assert fixes == [*WEB.remedies, other.remedies[1], REVERTING]
     assert accept.command == f"{commands.close(poll, RECORD)} --workloads"
     assert "workload/a/web" in waive.first[0].text
     assert waive.commands == (commands.cli(poll, "stop"), commands.submit(poll))
