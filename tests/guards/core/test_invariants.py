@@ -715,3 +715,14 @@ def test_replacement_counts_no_successor_twice_if_another_pool_has_several_permi
     other = {"x": "old+marked old+marked old", "records": [record("x", "x-1"), record("x", "x-2")]}
     permits = [permit("x-old", 1, revoked=1), OTHER_POOL]
     assert violated(WORKER, w=OLD, **other, permits=permits, canary=SOAK, maxConcurrentUnavailable=3) == set()
+
+
+@pytest.mark.parametrize(("others", "is_violated"), [([], False), ([record("w", "w-3")], True)])
+def test_replacements_pass_over_one_that_waits_only_for_workloads(others, is_violated) -> None:
+    checked = record("cp", "cp-3", checked=True, available_at=after(-900))
+    assert bool(violated(permit("w-old", 1), w="old old new", canary=SOAK, records=[checked, *others])) is is_violated
+
+
+def test_budget_ignores_an_override_for_the_current_set_of_any_pool() -> None:
+    reverted = override(MACHINE_SET, "w-new", generation=1, floor=2)
+    assert violated(OTHER_POOL, x=OLD, overrides=[reverted]) == set()

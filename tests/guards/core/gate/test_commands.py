@@ -5,7 +5,7 @@ import pytest
 from guards.core.gate import commands
 from guards.core.model import Reference
 from guards.shared.remedies import Purpose, Risk
-from tests.support.core.builders import NOON
+from tests.support.core.builders import CP, NOON, machine
 from tests.support.gate.polls import machine_of, make_poll, pool_of, record
 
 CLUSTER, KUBECTL = "--cluster homelab --cluster-namespace default", "kubectl -n default"
@@ -77,3 +77,20 @@ def test_closing_a_record_quotes_its_stored_time_if_it_has_been_stored(stored, t
 
 def test_skipping_hooks_names_the_record_the_machine_and_the_time():
     assert commands.skip_hooks(make_poll(), record("w"), "w-1") == f"{SKIP} --hooks-of w-1 --since 2026-01-01T11:30:00Z"
+
+
+def test_run_can_be_submitted_without_a_poll():
+    command = commands.submit_without_a_poll(make_poll(workflow_namespace="runs").parameters, CP)
+    assert command == f"capi-rollout submit {CLUSTER} --scope control-plane -n runs"
+
+
+def test_commands_for_several_machines():
+    machines = machine("cp-1", addresses=("10.0.0.1", "10.0.0.9")), machine("cp-2")
+    assert commands.talosctl(machines, "etcd status") == "talosctl -n 10.0.0.1,cp-2 etcd status"
+    assert commands.describe_machines(make_poll(), *machines).endswith(" cp-1 cp-2")
+
+
+def test_end_of_a_maintenance_removes_every_mark():
+    remedy = commands.end_maintenance(make_poll(), machine("w-1", skips_remediation=True, paused=True))
+    marks = "cluster.x-k8s.io/skip-remediation- cluster.x-k8s.io/paused-"
+    assert remedy.command == f"{KUBECTL} annotate machines.cluster.x-k8s.io w-1 {marks}"

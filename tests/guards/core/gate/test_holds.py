@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.holds import holds
+from guards.core.gate.holds.order import template_changed
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.removals import removals
 from guards.core.model import Ready
@@ -385,3 +386,10 @@ def test_each_blocking_rule_withholds_permits_only_from_machines_in_the_health_s
 def test_with_hooks_only_one_machine_is_replaced_at_a_time_even_if_the_budget_allows_more():
     state = {"w": "old old old old", "hooks": '{"": {"afterMachine": ["purge"]}}'} | TWO
     check("w", state, ("scale-down", "allow 1 at a time"))
+
+
+def test_run_of_the_workers_offers_a_whole_run_if_the_control_plane_changed_too():
+    poll = make_poll(cp=OLD, w=OLD, scope="workers", **pinned("a"))
+    pool = pool_of(poll, "w")
+    (hold,) = template_changed(Request(poll, pool, removals(poll, pool)[0]))
+    assert "--scope workers" not in hold.remedies[0].command

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.transitions import granted, narrowed, next_deadline, revoked
+from guards.core.gate.transitions import granted, narrowed, next_deadline, renewed, revoked
 from guards.core.history import ReplacementChanged
 from guards.core.replacements import Records
 from guards.core.rollout.messages.machine_events import replacement_events
@@ -87,3 +87,8 @@ DEADLINES = {
 @pytest.mark.parametrize(("state", "seconds"), **cases(DEADLINES))
 def test_next_poll_is_scheduled_for_the_earliest_time_at_which_the_permits_could_change(state, seconds):
     assert next_deadline(make_poll(**state)) == timedelta(seconds=seconds)
+
+
+def test_every_outstanding_permit_is_renewed():
+    poll = make_poll(cp=OLD, w=OLD, permits=[CP1, W2])
+    assert [renewal.expires_at for renewal in renewed(poll, NOON, extend=True)] == [after(85)] * 2

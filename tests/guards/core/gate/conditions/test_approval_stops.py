@@ -99,3 +99,9 @@ CHANGES = {
 @pytest.mark.parametrize(("change", "same"), **cases(CHANGES))
 def test_spec_id_survives_the_scaling_of_workers_but_no_new_spec(change, same):
     assert (spec_id(make_poll(**change).snapshot) == SPEC) is same
+
+
+def test_one_approval_lists_every_stop_that_it_covers():
+    canary = json.dumps({"": {"afterFirstMachine": True}})
+    (wait,) = waits(**SINGLE | {"cp": "updated", "w": "new old old", "canary": canary})
+    assert sorted(stop.partition(":")[2] for stop in wait.key.split()) == ["uid-cp", "uid-w"]

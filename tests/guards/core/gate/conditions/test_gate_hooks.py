@@ -228,3 +228,8 @@ def test_hooks_count_as_running_until_both_before_rollout_and_before_machine_hoo
 ):
     run_state = in_round("w-1", *runs, calls={START: "call", BEFORE: "call"}, **changes)
     assert has_running_hooks(make_poll(run_state=run_state)) is running
+
+
+def test_machine_that_is_gone_keeps_the_results_of_its_hooks():
+    poll = make_poll(run_state=in_round("w-0", ran(BEFORE, prepare="receipt")), **hooks())
+    assert departure_of(poll, "w-0").prepared == {"prepare": "receipt"}

@@ -9,7 +9,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.windows import LENGTHEN, describe_need, next_usable, no_window, window
+from guards.core.gate.conditions.windows import LENGTHEN, describe_need, earliest_start, next_usable, no_window, window
 from guards.core.gate.machines.removals import removals
 from guards.core.rounds import Preparation
 from guards.core.run_state import ClockRecord
@@ -117,3 +117,16 @@ def test_unknown_time_zone_is_reported_by_name():
     (finding,) = no_window(replace(poll, parameters=parameters), pool)
     assert "(Mars/Olympus) is unknown" in finding.text
     assert "tzdata" in finding.advised
+
+
+@pytest.mark.parametrize(
+    ("windows", "checks", "start"),
+    [("", "", 0), ("11:00 71m", "", 0), ("11:00 70m", "", 23 * HOUR), ("13:00 1h", CHECKS, HOUR + 180)],
+)
+def test_forecast_of_the_earliest_start(windows, checks, start):
+    assert earliest_start(*workers(windows, checks), NOON) == after(start)
+
+
+def test_window_that_is_too_short_is_named_with_its_length():
+    (finding,) = no_window(*workers("13:00 7m"))
+    assert finding.text.endswith(" 7m")

@@ -460,3 +460,12 @@ def test_remediation_deletes_no_machine_whose_replacement_would_fail_a_precondit
     found = against(stuck, poll, rules=("R-successor",))
     assert ["the cause of thing" in each for each in found] == [True] * held
     assert against(stuck, poll, Action.REBOOT) == []
+
+
+def test_provider_that_is_down_does_not_hold_the_repair_of_a_broken_machine():
+    assert permitted(probed(failed("w", "host-provider"), w="old+broken old old")) == ["w-old"]
+
+
+def test_failure_that_needs_a_commit_ends_the_run_although_the_controllers_are_awaited():
+    (turn,) = plan(probed(failed("w", "removed-flag"), w=OLD, w_pool={"unknown": ("its status is out of date",)}))
+    assert (turn.hold.rule, turn.final) == ("removed-flag", True)

@@ -22,6 +22,7 @@ from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.rollout.tracking.attention import has_overrun
 from guards.core.verdict import Wait
 from tests.support.core.builders import WORKERS, after, deleting, machine, pool, starting
+from tests.support.gate import polls
 from tests.support.gate.builders import (
     BEHIND,
     CEPH,
@@ -217,3 +218,21 @@ def test_permit_for_the_successor_of_a_complete_replacement_opens_the_next_one_w
     poll = make_poll(records=[succeeded("cp-0", "cp-1")], permits=[permit("cp-1")], **hooks(pool=CP_KEY))
     (record,) = open_replacements(poll)
     assert (record.name, record.cause, record.permitted) == ("cp-1", Cause.PERMIT, Departure("cp-1", "node-cp-1"))
+
+
+@pytest.mark.parametrize(("held_pools", "soaks"), [({"w"}, True), (set(), False)])
+def test_scale_down_without_a_permit_soaks_only_in_a_strictly_held_pool(held_pools, soaks):
+    poll = polls.make_poll(canary=polls.SOAK)
+    poll = polls.with_gate(poll, replace(poll.snapshot.gate, held_pools=held_pools))
+    removed = replace(polls.record("w", scale_down=True, available_at=poll.now), cause=Cause.UNPERMITTED)
+    assert any(soak_of(poll, removed)) is soaks
+
+
+def test_repair_run_guards_every_pool():
+    assert is_guarded(polls.make_poll(repair=True), "workers/w")
+
+
+def test_record_with_a_successor_does_not_drop_an_older_one():
+    vacant = replace(polls.record("w", departed="w-8", departed_at=ago(5000), available_at=ago(9)), name="w-8")
+    poll = polls.make_poll(w="old rebooting", records=[polls.record("w", "w-2"), vacant])
+    assert {record.name: record.available_at for record in open_replacements(poll)} == {"w-0": None, "w-8": None}

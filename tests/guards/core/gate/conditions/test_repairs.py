@@ -5,11 +5,19 @@ Each case lists all findings, by their rule and by what they must name.
 
 import pytest
 
-from guards.core.gate.conditions.repairs import blocking_request, needs_a_name, recovery, repair_holds, why_named
+from guards.core.gate.conditions.repairs import (
+    blocking_request,
+    needs_a_name,
+    next_to_go,
+    recovery,
+    repair_holds,
+    why_named,
+)
 from guards.core.gate.machines.removals import removals
 from guards.core.heartbeats import Heartbeats
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from tests.support.core.builders import after
+from tests.support.gate import polls
 from tests.support.gate.polls import (
     OBSERVED,
     OLD,
@@ -206,3 +214,10 @@ def test_stall_is_attributed_to_the_broken_successor_rather_than_to_another_old_
     poll = repairing(w=f"{STALLED} old+broken+unavailable new+broken+unavailable", w_pool=pool)
     poll = with_machine(poll, "w-3", machine_set="uid-w-old-2")
     assert [each.name for each in findings(blocking_request, poll)] == ["w-4"]
+
+
+def test_marked_machine_is_passed_over_for_the_next_one():
+    poll = polls.make_poll(w="old+hostless old+hostless old", repair=True)
+    poll = polls.with_machine(poll, "w-1", skips_remediation=True)
+    pool = polls.pool_of(poll, "w")
+    assert [machine.name for machine in next_to_go(poll, pool, removals(poll, pool)[0])] == ["w-2"]

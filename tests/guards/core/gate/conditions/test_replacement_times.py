@@ -76,3 +76,8 @@ def test_replacement_lasts_from_the_departure_until_a_successor_is_available(sta
 
 def test_only_the_last_three_replacements_are_kept():
     assert finished(earlier=(900, 100, 200)).replacement_times == {POOL: durations(100, 200, 400)}
+
+
+def test_pools_are_timed_side_by_side():
+    poll = make_poll(w="deleting old old", x="deleting old old")
+    assert set(note_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}

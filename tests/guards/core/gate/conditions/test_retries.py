@@ -2,12 +2,16 @@
 
 import pytest
 
+from guards.core.gate.conditions.data_safety import health_checks
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.machines.removals import removals
 from guards.core.gate.machines.retried import is_named_retry, is_retried
+from guards.core.readings import Reading
 from guards.core.rounds import Round
+from guards.shared.check_specs import encode
 from guards.shared.stages import Stage
-from tests.support.gate.polls import OLD, cases, make_poll, permit, pool_of, record
+from tests.support.gate.builders import check
+from tests.support.gate.polls import OLD, cases, make_poll, permit, pool_of, record, with_snapshot
 
 RETRY = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
 
@@ -85,3 +89,11 @@ def test_retry_of_a_member_does_not_wait_for_its_own_permit():
     poll = make_poll(cp=OLD, records=[record("cp", "cp-1")], repairMachines="cp-1", permits=[permit("cp-1")])
     assert is_named_retry(poll, *next_removal(poll, "cp"))
     assert list(retry_holds(poll, *next_removal(poll, "cp"), [])) == []
+
+
+@pytest.mark.parametrize(("state", "is_held"), [("old+marked", True), ("old+marked+broken", False)])
+def test_retry_defers_no_check_that_has_passed_with_an_available_successor(state, is_held):
+    checked = {"records": [record("w", "w-1", checked=True)], "checks": encode([check()])}
+    poll = make_poll(**RETRY | checked | {"w": f"{state} old old"})
+    poll = with_snapshot(poll, readings={check(): Reading(poll.now, "0")})
+    assert any(health_checks(poll, *next_removal(poll, "w"))) is is_held

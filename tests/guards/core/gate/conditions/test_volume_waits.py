@@ -1,12 +1,14 @@
 """What a run reports while a volume holds the next machine (docs/design/decisions.md)."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.gate.conditions.volumes import MOST_NAMED, at_stake, volume_waits
 from guards.core.gate.machines.removals import removals
 from guards.core.outcomes import Outcome, Probed, Status
 from guards.shared.preconditions import Probe
-from guards.shared.remedies import Risk
+from guards.shared.remedies import Purpose, Risk, Step
 from tests.support.gate.polls import OBSERVED, OLD, cases, machine_of, make_poll, pool_of
 from tests.support.gate.preconditions import with_results
 
@@ -54,3 +56,14 @@ def test_volumes_beyond_the_limit_share_one_wait_with_a_constant_key(excess):
     (rest,) = waits(with_volumes(*volumes))[MOST_NAMED:]
     assert (rest.rule, rest.key) == ("local-volume", "more")
     assert rest.reason.startswith(f"{excess} more")
+
+
+def test_volumes_that_were_not_read_hold_under_the_first_rule_of_their_probe():
+    assert [wait.rule for wait in waits(make_poll(w=OLD, preconditions="localVolumes"))] == ["local-volume"]
+
+
+def test_answer_for_an_unguarded_volume_is_installed_before_the_next_run():
+    (wait,) = waits(with_volumes(replace(volume(), rule="unguarded-volume")))
+    rerun = wait.remedies[-1]
+    assert rerun.purpose is Purpose.RERUN
+    assert rerun.first[-1] == Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")

@@ -8,9 +8,15 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.baselines import kept_baseline, known_baseline, with_baseline
 from guards.core.gate.conditions.checks import ROUTINE
 from guards.core.gate.conditions.comparisons import REVERTING, comparison_of, comparison_waits
-from guards.core.gate.conditions.records import only_a_run_closes, open_replacements
+from guards.core.gate.conditions.records import (
+    closing_waits_of,
+    only_a_run_closes,
+    open_replacements,
+    other_replacements,
+)
 from guards.core.gate.conditions.workloads import baseline_waits, is_unreadable, needs_a_baseline, workload_waits
 from guards.core.gate.machines.removals import Loss
+from guards.core.gate.plan import Turn
 from guards.core.gate.queries import workload_queries
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
@@ -279,3 +285,31 @@ def test_successor_that_went_down_after_its_checks_holds_the_next_machine(stuck_
     (wait,) = waits_before(poll, "w-1")
     assert (wait.key, wait.urgent, wait.about) == ("w-0", urgent, "the workloads of w-0")
     assert wait.remedies[-1].command.endswith("--workloads")
+
+
+def test_reverted_machine_still_waits_for_a_replacement_that_it_cannot_cure():
+    later = replace(record("cp", "cp-3", baseline=LATER, available_at=after(-900)), opened_at=after(-1000))
+    poll = with_machine(compared(FAILING, records=[RECORD, later]), "w-1", created_at=after(-7200))
+    assert [wait.key for wait in waits_before(poll, "w-1")] == [ROUTINE]
+
+
+def test_replacement_that_waits_only_for_workloads_holds_nothing_for_its_data():
+    poll = compared(FAILING)
+    assert other_replacements(poll, [machine_of(poll, "w-1")]) == []
+
+
+def test_workloads_are_not_awaited_before_the_successor_is_available():
+    assert list(closing_waits_of(compared(), replace(RECORD, available_at=None))) == []
+
+
+def test_record_keeps_its_baseline_when_its_machine_leaves():
+    (replacement,) = open_replacements(with_machine(compared(records=[UNUSED]), "w-1", deleting_since=NOON))
+    assert (replacement.departed, replacement.baseline) == ("w-1", BASELINE)
+
+
+def test_held_removal_does_not_keep_the_baseline_of_an_allowed_one_from_being_read(monkeypatch):
+    poll = compared(records=[])
+    held, allowed = removal(machine_of(poll, "w-1")), removal(machine_of(poll, "w-2"))
+    turn = Turn(pool_of(poll, "w"), (held, allowed), (allowed,), None)
+    monkeypatch.setattr("guards.core.gate.queries.plan", lambda _: (turn,))
+    assert workload_queries(poll).nodes == ("node-w-2",)

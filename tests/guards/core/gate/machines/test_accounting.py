@@ -5,9 +5,11 @@ from dataclasses import replace
 import pytest
 
 from guards.core.gate.machines import accounting, attribution
+from guards.core.gate.machines.accounting import is_held
 from guards.core.permits import Gate
 from guards.shared.strict import HeldPools
 from tests.support.core.builders import after
+from tests.support.gate import polls
 from tests.support.gate.polls import (
     OLD,
     cases,
@@ -223,3 +225,9 @@ def test_machine_removals_without_permit_are_detected(state, names):
 def test_in_place_update_of_a_control_plane_machine_is_reported_if_it_has_no_permit(state, names):
     poll = make_poll(cp="updating old old", w="updating old old", **state)
     assert [m.name for m in attribution.unpermitted_updates(poll.snapshot)] == names
+
+
+@pytest.mark.parametrize("gap", [{"missing": "no policy"}, {"w_pool": {"ungated": "no label"}}])
+def test_pool_is_not_held_if_any_part_of_the_gate_is_missing(gap):
+    poll = polls.make_poll(**gap)
+    assert not is_held(poll.snapshot, polls.pool_of(poll, "w"))

@@ -15,9 +15,10 @@ from guards.core.gate.machines.damage import (
     note_damage,
     recorded_last_copies,
 )
-from guards.core.gate.machines.removals import removals
+from guards.core.gate.machines.removals import Loss, Removal, removals
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
 from tests.support.core.builders import after
+from tests.support.gate import polls
 from tests.support.gate.polls import (
     OBSERVED,
     OLD,
@@ -231,3 +232,14 @@ IN_FLIGHT = {
 @pytest.mark.parametrize(("state", "expected"), **cases(IN_FLIGHT))
 def test_repair_run_waits_for(state, expected):
     assert names(in_flight(make_poll(**state))) == expected
+
+
+def test_machine_of_another_set_hides_no_candidate():
+    poll = polls.make_poll(w="new+hostless old+hostless old", repair=True)
+    removal = Removal(polls.permit("w-old", 1), (), Loss.NOTHING)
+    assert [machine.name for machine in candidates(poll, polls.pool_of(poll, "w"), removal)] == ["w-2"]
+
+
+def test_empty_machine_hides_none_that_is_leaving():
+    poll = polls.make_poll(w="old+hostless old+deleting old", repair=True)
+    assert [machine.name for machine in in_flight(poll)] == ["w-2"]

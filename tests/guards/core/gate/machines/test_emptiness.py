@@ -69,3 +69,7 @@ def test_worker_in_deletion_has_served_if_it_is_on_the_roster(entry, expected):
     gate = poll.snapshot.gate
     stored = replace(gate.records, roster={"workers/w": frozenset({entry})})
     assert never_served(with_gate(poll, replace(gate, records=stored))) == expected
+
+
+def test_worker_that_has_served_hides_none_that_has_not():
+    assert never_served(make_poll(w="old old+unbooted old", **OBSERVED)) == {"w-2"}
