@@ -13,6 +13,7 @@ from guards.kube.errors import Forbidden
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe
 from guards.shared.storage import Disks, Entry, StorageKind, encode_storage
+from guards.storage.contradictions import Circumstances, contradictions
 from guards.storage.copies import Copies
 from tests.support.core.builders import NOON
 from tests.support.gate.polls import OLD, make_poll, record
@@ -113,3 +114,9 @@ def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, o
 def test_removal_that_skips_a_safeguard_warns_once_and_holds_nothing(probed, state, expected):
     poll = probed(replace(KEPT, disks=Disks.WIPED), **state)
     assert (held(poll), warnings(poll)) == ([], expected)
+
+
+def test_each_way_to_delete_a_machine_without_a_permit_has_a_remedy():
+    circumstances = Circumstances(remediation_deletes=True, health_checks=("workers",))
+    warnings = contradictions(Entry(StorageKind.ROOK, Disks.WIPED), circumstances)
+    assert [len(warning.remedies) for warning in warnings] == [1, 1]

@@ -239,3 +239,7 @@ def test_log_is_not_buffered_and_a_pause_ends(monkeypatch):
     pod.Pod().sleep(5)
     stdout.flush.assert_called_once()
     threading.Event().wait.assert_called_once_with(5)
+
+
+def test_trial_without_nodes_has_no_result():
+    assert trial.tried(WIPED, Phase.AFTER_MACHINE, Mock(values={}), print) == ""

@@ -11,9 +11,9 @@ import pytest
 
 from guards.kube.errors import Forbidden, NotFound, Unreachable
 from guards.shared.hooks import GONE_AT, OTHERS, VALUES, Phase
-from guards.shared.remedies import inspection, safe
+from guards.shared.remedies import Risk, inspection, safe
 from guards.shared.storage import Disks, Entry, StorageKind
-from guards.storage.capacity import Capacity
+from guards.storage.capacity import Capacity, shortage
 from guards.storage.profile import Profile, Step, patience
 from guards.storage.sequence import Sequence
 from guards.storage.steps import FRESH, Action, Call, Refused
@@ -537,3 +537,12 @@ def test_refusal_keeps_its_command_if_the_preparation_cannot_be_undone():
     world.release = Mock(side_effect=Refused("the flag stays"))
     with pytest.raises(Refused, match=r"; next: connect$"):
         world.after()
+
+
+def test_accepting_fewer_disks_gives_up_a_safeguard_but_no_data():
+    _, remedies = shortage(WIPED, MACHINE | {"successor_node": "host"}, [replace(FULL, found=1)], {})
+    assert remedies[-1].loss is Risk.SAFEGUARDS
+
+
+def test_connect_is_offered_for_the_clusters_namespace():
+    World(errors=[Forbidden("denied")] * 3).before().refuses("--cluster-namespace default")

@@ -3,7 +3,15 @@
 import pytest
 
 from guards.shared.workload_access import LOCAL_VOLUMES
-from guards.storage.volumes import MOST_NAMESPACES, Source, local_volumes, read_node, read_volume
+from guards.storage.volumes import (
+    MOST_NAMESPACES,
+    Source,
+    ephemeral_claims,
+    local_volumes,
+    pods_in,
+    read_node,
+    read_volume,
+)
 from tests.support.storage.cloudnativepg import VOLUMES, World, on
 
 CSI, LOCAL, HOST_PATH = {"csi": {"driver": "any"}}, {"local": {"path": "/a"}}, {"hostPath": {"path": "/a"}}
@@ -107,3 +115,18 @@ def test_attributes_that_show_a_single_replica(attributes: dict, expected: bool)
 def test_addresses_of_a_node_are_read() -> None:
     item = World([]).add("nodes", "w1", status={"addresses": [{"address": "10.0.0.1"}]})
     assert read_node(item).addresses == ("10.0.0.1",)
+
+
+@pytest.mark.parametrize("empty_namespaces", [0, MOST_NAMESPACES])
+def test_pods_of_exactly_the_wanted_namespaces_are_read(empty_namespaces: int) -> None:
+    world = World([])
+    for name in "abc":
+        world.add("pods", name, name)
+    namespaces = {"a", "b", *map(str, range(empty_namespaces))}
+    assert pods_in(world.account(LOCAL_VOLUMES), namespaces, lambda pod: pod["metadata"]["name"]) == ["a", "b"]
+
+
+def test_claim_without_an_owner_is_not_ephemeral() -> None:
+    world = World([])
+    world.claim("data", LOCAL)
+    assert ephemeral_claims(world.account(LOCAL_VOLUMES)) == set()

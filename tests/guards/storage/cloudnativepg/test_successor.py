@@ -53,3 +53,14 @@ def test_only_a_running_cluster_that_had_an_instance_there_is_counted() -> None:
 def test_advice_for_a_cluster_with_one_instance_left() -> None:
     world, record = discarded(World().cluster("w1", "w2"))
     assert_golden("cloudnativepg", "no new instance", steps.capacity(world.call(), record))
+
+
+def test_drill_names_the_recorded_instances() -> None:
+    assert "db/pg-2" in steps.describe(replaced()[1])
+
+
+def test_every_unbound_claim_is_to_be_inspected() -> None:
+    world, record = discarded()
+    for claim in ("pg-4", "pg-4-wal"):
+        world.add(CLAIMS, claim, "db", world.owned("pg-4"))
+    assert steps.capacity(world.call(), record)[0].causes[0].command.endswith("describe pvc pg-4 pg-4-wal")

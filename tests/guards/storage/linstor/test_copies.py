@@ -345,3 +345,26 @@ def test_thin_replica_needs_five_minutes_to_have_met_the_dead_one(linstor, db, h
     linstor.fail("a", FAILED_AT)
     db.replicas["b"].created = int(datetime.fromisoformat(FAILED_AT).timestamp()) - age
     assert ("a apps/db" in held()) is is_held
+
+
+def test_snapshot_on_a_node_that_is_not_ready_is_no_copy(linstor, db, held):
+    db.snapshots["monday"] = ["c", "d"]
+    linstor.nodes["d"].down_since = FAILED_AT
+    assert held() == {"c pvc-db/monday"}
+
+
+def test_count_is_not_to_be_raised_while_a_second_replica_synchronises(db, client):
+    db.place_count, db.replicas["b"].states = 1, ["Inconsistent"]
+    assert "resource list" in copies_of(WIPED, client).last[0].remedies[0].command
+
+
+def test_neither_a_node_without_pools_nor_a_delay_of_half_an_hour_warns(linstor, client):
+    linstor.join("control-plane", with_disks=False)
+    linstor.nodes["control-plane"].policy = "Retain"
+    linstor.props = {"BalanceResourcesInterval": "900", "BalanceResourcesGracePeriod": "900"}
+    assert [name for name, _ in copies_of(WIPED, client).warnings] == ["linstor/deleted-nodes"]
+
+
+def test_replica_that_is_leaving_is_not_beyond_the_count(db, held):
+    db.replicas["c"] = Replica(flags=["EVACUATE"])
+    assert held("storage-setup") == set()

@@ -11,6 +11,7 @@ from guards.shared.hooks import ENTRY, GONE_AT, Phase
 from guards.shared.remedies import Risk
 from guards.shared.storage import encode_storage
 from guards.shared.workload_access import KUBECONFIGS
+from guards.storage.linstor import steps
 from guards.storage.pod import Pod
 from guards.storage.profile import profile_of
 from guards.storage.steps import Refused
@@ -164,3 +165,7 @@ def test_advice(linstor, replacement, case):
     linstor.nodes["e"].online = case != "no satellite"
     refused = refusal(after, "e")
     assert_golden("linstor", case, [refused.cause, refused.remedies])
+
+
+def test_drill_names_the_recorded_pools():
+    assert steps.describe({"pools": ["data", "fast"]}).endswith("data, fast")

@@ -373,3 +373,7 @@ def test_advice_of_a_refusal(ceph: Scripted, case: str) -> None:
     with pytest.raises(Refused) as refusal:
         step(ceph.call(), RECORD | {"osds": ["uuid-0", "uuid-3"]})
     assert_golden("rook", case, refusal.value)
+
+
+def test_drill_names_the_recorded_osds() -> None:
+    assert "uuid-0" in steps.describe(RECORD)

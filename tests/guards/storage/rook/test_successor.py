@@ -150,3 +150,25 @@ def test_advice_for_kept_osds(ceph: Scripted, case, hosts) -> None:
     with pytest.raises(Refused) as refusal:
         steps.await_return(ceph.call(Disks.KEPT, successor="d"), RECORD | {"osds": UUIDS})
     assert_golden("rook", f"kept OSDs {case}", [refusal.value.cause, refusal.value.remedies])
+
+
+def test_prepare_job_is_not_consulted_once_the_osds_are_back(ceph: Scripted) -> None:
+    ceph.osds[0]["up"] = 1
+    assert counted(ceph).evidence == ""
+
+
+def test_osds_are_counted_without_a_ceph_cluster(ceph: Scripted) -> None:
+    ceph.objects["CephCluster"] = []
+    assert counted(ceph).found == 0
+
+
+def test_node_without_a_hostname_label_is_to_be_listed_by_its_name(ceph: Scripted) -> None:
+    lists(ceph, "a.lab")
+    ceph.objects["Node"][0]["metadata"]["labels"] = {}
+    assert counted(ceph).causes[0].text.startswith("add d to ")
+
+
+def test_no_node_is_looked_up_without_a_successor(ceph: Scripted) -> None:
+    call = replace(ceph.call(Disks.KEPT), values={"node": "a"}, say=pytest.fail)
+    with pytest.raises(Refused, match="has not returned"):
+        steps.await_return(call, RECORD)

@@ -1,14 +1,17 @@
 """The questions about volumes that nothing accounts for, and the answers that are offered."""
 
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from guards.shared.check_specs import Check, PrometheusCheck
+from guards.shared.storage import Disks, Entry, StorageKind
 from guards.shared.volumes import Data, Declaration
 from guards.shared.workload_access import EXTERNAL_CEPHS, LOCAL_VOLUMES, STORAGE_SYSTEMS
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import Policy, Unguarded, may_be_lost
+from guards.storage.unguarded.drivers import Place
 from guards.storage.unguarded.reading import read_unguarded
 from tests.support.core.builders import parameters
 from tests.support.golden_cases import assert_golden
@@ -86,3 +89,51 @@ def test_disposable_local_volumes_are_listed_for_the_workloads(preconditions, ex
     policy = replace(Policy.of(parameters(enforce=True, preconditions=preconditions)), **DISPOSABLE)
     specs = [LOCAL, LOCAL | {"storageClassName": "other"}, csi("any") | {"storageClassName": "fast"}]
     assert [bound.volume.claim for bound in read(specs, policy).disposable] == expected
+
+
+def test_volume_whose_node_is_gone_is_unplaced() -> None:
+    assert [question.name for question in read([csi("any") | on("w9")], POLICY).questions] == ["any/unplaced"]
+
+
+def test_one_export_on_a_node_places_the_whole_question_on_the_machines() -> None:
+    servers = ["files.nfs.svc", "w1"]
+    (question,) = read([{"nfs": {"server": server}} for server in servers], POLICY).questions
+    assert question.backend.place is Place.MACHINES
+
+
+@pytest.mark.parametrize("spec", [csi("rbd.csi.ceph.com"), {"nfs": {"server": "w1X"}}])
+def test_volume_that_only_resembles_one_on_the_machines_has_no_system(spec) -> None:
+    (question,) = read([spec], POLICY).questions
+    assert (question.backend.system, question.backend.place) == ("", Place.UNKNOWN)
+
+
+def test_pinned_volume_does_not_rule_out_that_the_others_of_its_driver_are_external() -> None:
+    linstor = csi("linstor.csi.linbit.com")
+    question, _pinned = read([linstor, linstor | on("w1")], POLICY).questions
+    assert question.backend.can_be_external()
+    assert "data: external" in str(advice.answers(question, POLICY))
+
+
+def test_covered_volume_holds_nothing_and_costs_no_further_request() -> None:
+    world = World()
+    world.claim("covered", LOCAL)
+    reader = Mock(wraps=world.account(LOCAL_VOLUMES))
+    policy = Policy(local_volumes=True)
+    assert read_unguarded(reader, policy, {"db/covered"}) == Unguarded()
+    assert {request.args[0].plural for request in reader.list.call_args_list} == {"nodes", "persistentvolumes"}
+    world.claim("other", LOCAL)
+    assert [bound.volume.claim for bound in read_unguarded(reader, policy, {"db/covered"}).local] == ["db/other"]
+
+
+def test_entry_for_one_system_hides_no_other() -> None:
+    world = World()
+    world.add("linstorsatellites", "w1")
+    policy = replace(POLICY, entries=(Entry(StorageKind.LONGHORN, Disks.WIPED),))
+    assert [question.name for question in read([], policy, world).questions] == ["system/linstor"]
+
+
+def test_line_for_a_class_hides_no_answer_for_a_system() -> None:
+    world = World()
+    world.add("cephclusters", "ceph", "rook-ceph")
+    lines = (*DISPOSABLE["declarations"], Declaration("rook-ceph.rbd.csi.ceph.com", check="copies"))
+    assert read([], replace(POLICY, declarations=lines), world).questions == ()
