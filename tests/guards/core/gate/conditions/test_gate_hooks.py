@@ -17,7 +17,7 @@ from guards.core.gate.conditions.hooks import (
 )
 from guards.core.replacements import Departure
 from guards.core.rollout.tracking.rounds import has_running_hooks, is_in_hooks
-from guards.core.rounds import HookRun
+from guards.core.rounds import HookRun, Preparation
 from guards.core.verdict import Wait
 from guards.shared.stages import Stage
 from tests.support.core.builders import machine
@@ -233,3 +233,26 @@ def test_hooks_count_as_running_until_both_before_rollout_and_before_machine_hoo
 def test_machine_that_is_gone_keeps_the_results_of_its_hooks():
     poll = make_poll(run_state=in_round("w-0", ran(BEFORE, prepare="receipt")), **hooks())
     assert departure_of(poll, "w-0").prepared == {"prepare": "receipt"}
+
+
+@pytest.mark.parametrize(
+    ("hook", "called_for", "successor", "is_pending"),
+    [
+        ("purge", "w-1", "w-1", False),
+        ("other", "w-1", "w-1", True),
+        ("purge", "w-0", "w-0", False),
+        ("purge", "w-0", "w-1", True),
+    ],
+    ids=["replaced", "another hook ran", "updated in place", "removed after its update"],
+)
+def test_hooks_count_only_if_all_ran_for_the_latest_departure(hook, called_for, successor, is_pending):
+    record = succeeded("w-0", successor, pending=(Departure("w-0"),))
+    run = replace(ran(AFTER, **{hook: ""}), successor=called_for)
+    poll = make_poll(records=[record], run_state=in_round("w-0", run, stage=Stage.FINISH), **hooks())
+    assert bool(with_pending_hooks(poll, record).pending) is is_pending
+
+
+def test_machine_that_leaves_after_its_round_keeps_the_results_of_its_hooks():
+    ended = {"rounds": (), "preparations": {"w-1": Preparation(7, "prepare", ago(60), ago(60))}}
+    poll = make_poll(run_state=in_round("w-1", ran(BEFORE, prepare="receipt")) | ended, **hooks())
+    assert departure_of(poll, "w-1").prepared == {"prepare": "receipt"}
