@@ -105,13 +105,13 @@ def test_closed_stdout_pipe_exits_with_code_141_without_an_error(ended: Run, clo
 @pytest.mark.thorough
 @pytest.mark.parametrize("line", SPEAKS)
 def test_ctrl_c_during_first_output_exits_with_code_130(ended: Run, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
-    write = streams._Checked.write
+    write = streams._CheckedFile.write
 
     def interrupted(stream: Any, data: Any) -> int:
-        monkeypatch.setattr(streams._Checked, "write", write)
+        monkeypatch.setattr(streams._CheckedFile, "write", write)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(streams._Checked, "write", interrupted)
+    monkeypatch.setattr(streams._CheckedFile, "write", interrupted)
     assert ended(line)[0] == 130
 
 
