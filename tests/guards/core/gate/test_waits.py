@@ -97,3 +97,8 @@ def test_check_that_fails_just_after_a_machines_before_hooks_names_them_as_a_pos
     prepared = {"w-2": Preparation(1, "beforeMachine evict", ago(20), ago(1), ended_at=ago(1))}
     (wait,) = waits(make_poll(checks={CEPH: FAILING}, run_state={"preparations": prepared}), WORKER_POOL, removal(W_2))
     assert "this began with the hooks beforeMachine evict" in wait.seen
+
+
+@pytest.mark.parametrize(("facts", "first"), [(hooks(), "baseline"), ({"run_state": SUSPENDED}, "suspended")])
+def test_baseline_is_read_after_every_other_wait_but_before_the_hooks(facts: dict, first: str) -> None:
+    assert waits(make_poll(preconditions="workloads", **facts), WORKER_POOL, removal(W_2))[0].rule == first

@@ -10,7 +10,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.explain.findings import disabled_probes, not_checked
-from guards.core.gate.conditions.preconditions import are_current, reasons_not_to_start
+from guards.core.gate.conditions.preconditions import are_current, reasons_not_to_start, unmet
 from guards.core.gate.plan import plan
 from guards.core.lease_state import Action, LeaseState
 from guards.core.outcomes import Outcome, Probed, Status
@@ -469,3 +469,9 @@ def test_provider_that_is_down_does_not_hold_the_repair_of_a_broken_machine():
 def test_failure_that_needs_a_commit_ends_the_run_although_the_controllers_are_awaited():
     (turn,) = plan(probed(failed("w", "removed-flag"), w=OLD, w_pool={"unknown": ("its status is out of date",)}))
     assert (turn.hold.rule, turn.final) == ("removed-flag", True)
+
+
+@pytest.mark.parametrize("observes", [False, True])
+def test_probe_without_a_result_is_unmet_only_for_a_run(observes):
+    poll = make_poll(w=OLD, preconditions="references", run_state={"observes": observes})
+    assert bool(unmet(poll)) is not observes

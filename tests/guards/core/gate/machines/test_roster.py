@@ -215,3 +215,9 @@ def test_only_a_repair_run_leaves_a_worker_that_never_booted_off_the_roster(repa
     unbooted = failed("w-1", 660, never_available=True, node_never_ready=True, created_at=ago(700))
     poll = make_poll(unbooted, W_2, W_3, cluster={"remote_connection_since": LONG_AGO}, repair=repair)
     assert {group.key: group.roster for group in groups(poll)}[WORKERS_KEY] == names
+
+
+def test_last_pool_that_is_up_to_date_hides_no_outdated_one_before_it() -> None:
+    pools = (CP_POOL, WORKER_POOL, pool(WORKERS, name="other", uid="other"))
+    poll = make_poll(created("cp-1", 10), CP_2, CP_3, old("w-2"), pools=pools)
+    assert [record.successor for record in inferred_in(poll, CP_KEY)] == ["cp-1"]
