@@ -130,3 +130,9 @@ def test_claim_without_an_owner_is_not_ephemeral() -> None:
     world = World([])
     world.claim("data", LOCAL)
     assert ephemeral_claims(world.account(LOCAL_VOLUMES)) == set()
+
+
+def test_volume_that_no_pod_mounts_is_placed_by_a_field() -> None:
+    world = World()
+    world.claim("data", CSI | on("w3", "metadata.name", "matchFields"))
+    assert nodes_of(world) == ["w3"]
