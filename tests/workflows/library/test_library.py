@@ -23,7 +23,7 @@ def site() -> Site:
 
 
 def test_the_public_names_are_documented() -> None:
-    assert set(workflows.__all__) == set(workflows._PLACES) >= {"Site", "export", "trigger", "workflow_template"}
+    assert set(workflows.__all__) == set(workflows._DEFINITIONS) >= {"Site", "export", "trigger", "workflow_template"}
     assert all(getattr(workflows, name).__doc__ for name in workflows.__all__)
     with pytest.raises(AttributeError, match="no attribute 'exprot'"):
         getattr(workflows, "exprot")  # noqa: B009 - mypy knows that it is not there
@@ -40,7 +40,7 @@ def test_type_checkers_resolve_each_public_name_to_the_object_that_is_imported_l
     tree = ast.parse((ROOT / "workflows/__init__.py").read_text())
     imported = [node for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.module != "typing"]
     told = {name.asname or name.name: (node.module, name.name) for node in imported for name in node.names}
-    assert {name: place for name, place in told.items() if name != "import_module"} == workflows._PLACES
+    assert {name: place for name, place in told.items() if name != "import_module"} == workflows._DEFINITIONS
     assert all((ROOT / package / "py.typed").exists() for package in ("guards", "workflows"))
 
 

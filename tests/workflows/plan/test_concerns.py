@@ -86,7 +86,7 @@ def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     check = HealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
     snapshot = replace(found.poll.snapshot, health_checks=(check,))
     poll = Poll(snapshot, found.poll.run_state, found.poll.parameters)
-    text = said(replace(found, now=replace(found.now, poll=poll)))
+    text = said(replace(found, situation=replace(found.situation, poll=poll)))
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
 
 
@@ -112,7 +112,7 @@ def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_st
     assert "Before it is refused" not in said(found)
     machines = tuple(replace(m, stale=m.name == f"{WORKERS}-2") for m in found.poll.snapshot.machines)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, machines=machines))
-    text = said(replace(found, now=replace(found.now, poll=poll)))
+    text = said(replace(found, situation=replace(found.situation, poll=poll)))
     assert f"refused, a run would be waiting for Cluster API to report the status of {WORKERS}-2" in text
 
 
@@ -169,7 +169,7 @@ def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() 
     found = ahead(Person())
     pools = tuple(replace(pool, pending="v9 is pending") for pool in found.poll.snapshot.pools)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))
-    later = said(replace(found, now=replace(found.now, poll=poll)))
+    later = said(replace(found, situation=replace(found.situation, poll=poll)))
     assert [f"{pool}: v9 is pending" in later for pool in pools] == [True] * len(pools)
 
 

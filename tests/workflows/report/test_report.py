@@ -89,7 +89,9 @@ def test_report_timeline_includes_the_runs_remediation_actions_and_kubernetes_wa
     act = RemediationRecord(
         Action.REBOOT, "w-1", "m-1", simulation.now(), uid, "p-1", 2, Known.PROVEN, why="stuck for 30m"
     )
-    left = replace(left, now=replace(left.now, lease_state=LeaseState(acts=(act, replace(act, run="another")))))
+    left = replace(
+        left, situation=replace(left.situation, lease_state=LeaseState(acts=(act, replace(act, run="another"))))
+    )
     assert [mark.what.partition(" at ")[0] for mark in compose(left).marks] == ["reboot of w-1", "w-1: Because: a"]
 
 
