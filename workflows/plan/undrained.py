@@ -4,7 +4,7 @@ Sidero Labs' Talos provider deletes the Node right after the Machine. Cluster AP
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
@@ -96,7 +96,7 @@ def _read(reader: Client) -> Undrained:
     applications: list[_Application] = []
     for node in nodes:
         node_name = text(node, "metadata", "name")
-        pods = replace(POD, field_selector=f"spec.nodeName={node_name}")
+        pods = POD.where("spec.nodeName", node_name)
         applications += filter(None, reader.list(pods, "", "", partial(_application_on, node_name)))
     names = dict.fromkeys(application.name for application in sorted(applications))
     return Undrained(tuple(names), is_schedulable=any(map(_accepts_applications, nodes)))
