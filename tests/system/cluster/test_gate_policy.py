@@ -13,6 +13,7 @@ import typer
 
 from guards.core.permits import Permit
 from guards.core.replacements import Cause, Departure, Records, Replacement
+from guards.core.workloads import Baseline, Workload
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.permits import is_stored, read_gate, write_gate
@@ -78,12 +79,15 @@ def test_crd_rejects_permits_overrides_and_replacement_records_with_missing_or_i
 def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gate, management: Management) -> None:
     then = datetime.fromisoformat(THEN)
     times = dict.fromkeys(("opened_at", "departed_at", "gone_at", "node_changed_at", "available_at"), then)
-    flags = dict.fromkeys(("in_place", "scale_down", "was_ready"), True)
+    flags = dict.fromkeys(("in_place", "scale_down", "was_ready", "checked"), True)
     names = dict.fromkeys(("name", "departed", "successor", "waiting_for"), "w-1")
     departure = Departure("w-1", "node", "10.0.0.1,node", "v1.35.0", {"rook": '{"osd": 1}'})
     hooks = {"permitted": departure, "pending": (departure, Departure("w-0"))}
-    record = Replacement(pool="workers/w", cause=Cause.PERMIT, **times, **flags, **names, **hooks)
-    assert {*times, *flags, *names, *hooks, "pool", "cause"} == {each.name for each in fields(record)}
+    texts = dict.fromkeys(("kind", "namespace", "name", "template", "selector"), "a")
+    workload = Workload(ready=2, broken=1, labels=("zone=a|b",), resources=("nvidia.com/gpu",), **texts)
+    baseline = Baseline(node="node", hostname="host", read_at=then, workloads=(workload,), omitted=3)
+    record = Replacement(pool="workers/w", cause=Cause.PERMIT, baseline=baseline, **times, **flags, **names, **hooks)
+    assert {*times, *flags, *names, *hooks, "pool", "cause", "baseline"} == {field.name for field in fields(record)}
     wanted = {
         "permits": (Permit("MachineSet", "a", "uid", 1, 2, then, then, ready=3),),
         "current_sets": {"w": "current"},
