@@ -5,8 +5,9 @@ from collections.abc import Iterator
 from guards.core.explain.retry_runs import retry_runs
 from guards.core.explain.skipping import closing, skipping_pending_hooks
 from guards.core.gate import commands
+from guards.core.gate.conditions.blame import subject_of
 from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import is_due, subject_of
+from guards.core.gate.conditions.hooks import is_due
 from guards.core.gate.conditions.overrides import unless_last_copy
 from guards.core.gate.conditions.records import open_replacements, pool_reference
 from guards.core.gate.plan import plan

@@ -15,14 +15,15 @@ from dataclasses import replace
 from guards.core.explain.other_runs import next_run, stop_active_run, was_seen_ready
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import checks_of, is_failing, what_else_is_missing
-from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import hooks_in, successor_of
-from guards.core.gate.conditions.records import closing_waits_of, open_replacements, pool_of, retried_records
+from guards.core.gate.conditions.records import closing_waits_of, open_replacements, retried_records
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
 from guards.core.gate.machines.accounting import gate_of, members
 from guards.core.gate.machines.health import changed_at, is_down
 from guards.core.gate.machines.order import by_priority, living
 from guards.core.gate.machines.removals import removals
 from guards.core.gate.machines.retried import is_retried
+from guards.core.gate.machines.roster import pool_of
 from guards.core.gate.machines.versions import could_join_now, never_created, waits_for_control_plane
 from guards.core.model import Machine, MachineSet, Pool, Ready
 from guards.core.poll import Poll

@@ -6,7 +6,7 @@ from datetime import timedelta
 from guards.core.gate.conditions.baselines import kept_baseline
 from guards.core.gate.conditions.checks import is_failing
 from guards.core.gate.conditions.comparisons import comparison_of
-from guards.core.gate.conditions.hooks import with_pending_hooks
+from guards.core.gate.conditions.departures import with_pending_hooks
 from guards.core.gate.conditions.workloads import needs_a_baseline
 from guards.core.gate.machines.removals import Removal, could_go
 from guards.core.gate.machines.tracking import tracked

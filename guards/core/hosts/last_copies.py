@@ -9,8 +9,7 @@ from collections.abc import Iterable
 
 from guards.core.freed import DataRisk, FreedHost, HostStage
 from guards.core.gate.conditions.heartbeats import lacks_heartbeat, missing_heartbeats
-from guards.core.gate.conditions.records import pool_of
-from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.machines.roster import is_departing, pool_of
 from guards.core.hosts.peers import machines_that_are_down, serving_machines
 from guards.core.hosts.tracking import is_needed, left_hosts, replacement_of
 from guards.core.poll import Poll

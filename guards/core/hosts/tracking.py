@@ -15,11 +15,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage, ServerState
-from guards.core.gate.conditions.records import open_replacements, pool_of
+from guards.core.gate.conditions.records import open_replacements
 from guards.core.gate.machines.accounting import REVOCATION_GRACE, expected_to_go, gate_of, is_for, usable_by
 from guards.core.gate.machines.attribution import has_permit
 from guards.core.gate.machines.order import living
-from guards.core.gate.machines.roster import is_departing
+from guards.core.gate.machines.roster import is_departing, pool_of
 from guards.core.gate.plan import plan
 from guards.core.hosts.peers import with_peers, without_permitted_peers
 from guards.core.model import Machine

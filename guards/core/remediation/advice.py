@@ -12,8 +12,10 @@ from guards.core.evidence import Answer, Round, Target, Unanswered
 from guards.core.lease_state import LeaseState, open_act, spent
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll, age, is_hidden
+from guards.core.remediation.case import Case, beside
 from guards.core.remediation.ladder import Rung, rung
-from guards.core.remediation.objections import Case, beside, may_come_up, objections
+from guards.core.remediation.objections import objections
+from guards.core.remediation.talos_objections import may_come_up
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.durations import format_duration

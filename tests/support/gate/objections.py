@@ -4,8 +4,9 @@ from guards.core.evidence import Round
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll
+from guards.core.remediation.case import Case
 from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import Case, objections
+from guards.core.remediation.objections import objections
 
 RULES = ("R-data", "R-successor")
 

@@ -12,9 +12,10 @@ from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import Order, advise
+from guards.core.remediation.case import Case
 from guards.core.remediation.invariants import Violated, assert_before_act
 from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import Case, objections
+from guards.core.remediation.objections import objections
 from guards.core.remediation.silence import note_answers
 from guards.core.rollout.advance import advance
 from guards.core.run_state import RunState

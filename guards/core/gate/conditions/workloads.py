@@ -18,9 +18,9 @@ from guards.core.gate.conditions.comparisons import (
     owes_workloads,
     regressions_of,
 )
-from guards.core.gate.conditions.data_safety import out_of_the_cycle, upgrade_cycle
 from guards.core.gate.conditions.hooks import successor_of
 from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.conditions.upgrade_cycle import out_of_the_cycle, upgrade_cycle
 from guards.core.gate.machines.health import changed_at, unchanged_for
 from guards.core.gate.machines.removals import Loss, Removal, could_go, loss_of
 from guards.core.gate.machines.retried import is_named_retry

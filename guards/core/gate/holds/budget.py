@@ -6,8 +6,8 @@ They count the worst case, in which every permit that can still be used has been
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import cycle_holds, stranded_replicas
 from guards.core.gate.conditions.priority import queued_repairs
+from guards.core.gate.conditions.upgrade_cycle import cycle_holds, stranded_replicas
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import is_open, remaining, unavailable
 from guards.core.gate.machines.health import is_down, is_stable

@@ -7,27 +7,15 @@ It holds a machine until the earlier successors are available. From then on, the
 from collections.abc import Iterator
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import (
-    blocked_replicas,
-    counted_against,
-    cycle_holds,
-    holding,
-    most_open,
-    stranded_workers,
-    with_data,
-)
+from guards.core.gate.conditions.data_safety import counted_against, holding, most_open, with_data
 from guards.core.gate.conditions.overrides import unless_last_copy
-from guards.core.gate.conditions.records import (
-    is_guarded,
-    open_replacements,
-    other_replacements,
-    pool_of,
-)
+from guards.core.gate.conditions.records import is_guarded, open_replacements, other_replacements
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas, cycle_holds, stranded_workers
 from guards.core.gate.holds.request import Request
 from guards.core.gate.machines.accounting import is_open
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import Loss, removals
-from guards.core.gate.machines.roster import key_of
+from guards.core.gate.machines.roster import key_of, pool_of
 from guards.core.model import Pool
 from guards.core.verdict import Finding
 from guards.core.wording import few, names

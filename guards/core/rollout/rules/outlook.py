@@ -9,10 +9,10 @@ from dataclasses import replace
 
 from guards.core.explain.retry_runs import after_a_commit, retry_runs
 from guards.core.gate import commands
-from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
 from guards.core.gate.conditions.priority import goes_first, is_retry
 from guards.core.gate.conditions.records import open_replacements, retried_records
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
 from guards.core.gate.holds.order import needs_control_plane_run
 from guards.core.gate.machines.order import living
 from guards.core.gate.machines.removals import Removal

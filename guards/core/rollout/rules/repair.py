@@ -13,9 +13,9 @@ from guards.core.explain.other_runs import is_over_budget, next_run
 from guards.core.explain.remedies import remedies
 from guards.core.gate import commands
 from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.data_safety import blocked_replicas
 from guards.core.gate.conditions.hooks import is_due
 from guards.core.gate.conditions.records import closing_waits_of, open_replacements
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
 from guards.core.gate.machines.accounting import counted
 from guards.core.gate.machines.attribution import unpermitted
 from guards.core.gate.machines.damage import damage, down_with_data, in_flight

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
 
-from guards.core.gate.conditions.data_safety import blocked_replicas
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
 from guards.core.gate.machines.damage import in_flight
 from guards.core.gate.machines.order import living, pools_in_order
 from guards.core.gate.plan import plan

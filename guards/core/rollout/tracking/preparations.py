@@ -16,8 +16,9 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.conditions.baselines import known_baseline
+from guards.core.gate.conditions.blame import subject_of
 from guards.core.gate.conditions.checks import is_failing
-from guards.core.gate.conditions.hooks import round_of, run_of, subject_of
+from guards.core.gate.conditions.hooks import round_of, run_of
 from guards.core.gate.machines.accounting import expected_to_go, outstanding
 from guards.core.gate.machines.tracking import tracked
 from guards.core.gate.plan import plan

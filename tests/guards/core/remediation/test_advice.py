@@ -13,8 +13,8 @@ from guards.core.lease_state import Action, LeaseState, RemediationRecord, State
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.remediation.advice import advise, candidate, evidence, suspects, targets
+from guards.core.remediation.case import Case
 from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import Case
 from guards.core.remediation.proof import proof_of
 from guards.core.remediation.silence import note_answers
 from guards.core.run_state import Milestone, Rank, RunState

@@ -9,8 +9,9 @@ from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine, Ready, Snapshot
 from guards.core.poll import Poll
+from guards.core.remediation.case import Case
 from guards.core.remediation.ladder import Rung
-from guards.core.remediation.objections import Case, objections
+from guards.core.remediation.objections import objections
 from guards.core.run_state import RunState, Streak
 from guards.shared.values import Deletion
 from tests.support.core.builders import (

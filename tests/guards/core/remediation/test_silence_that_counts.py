@@ -12,9 +12,11 @@ from guards.core.evidence import Answer, NoAnswer, Round, Unanswered
 from guards.core.lease_state import Action, LeaseState
 from guards.core.model import Machine
 from guards.core.poll import Poll
+from guards.core.remediation.case import Case
 from guards.core.remediation.ladder import Rung, rung
-from guards.core.remediation.objections import Case, may_come_up, objections
+from guards.core.remediation.objections import objections
 from guards.core.remediation.silence import note_answers
+from guards.core.remediation.talos_objections import may_come_up
 from guards.core.run_state import RunState
 from guards.talos.no_answer import silent
 from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot

@@ -5,9 +5,10 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.gate.conditions.blame import with_blame
 from guards.core.gate.conditions.checks import ROUTINE
 from guards.core.gate.conditions.data_safety import hooks_before
-from guards.core.gate.conditions.hooks import cannot_clean_up, lacking, with_blame
+from guards.core.gate.conditions.hooks import cannot_clean_up, lacking
 from guards.core.replacements import Departure
 from guards.core.rounds import Preparation, blame
 from guards.core.verdict import Wait

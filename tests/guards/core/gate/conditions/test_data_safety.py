@@ -5,17 +5,9 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import (
-    blocked_replicas,
-    health_checks,
-    holding,
-    hooks_after,
-    hooks_before,
-    soak,
-    stranded_replicas,
-    with_data,
-)
+from guards.core.gate.conditions.data_safety import health_checks, holding, hooks_after, hooks_before, soak, with_data
 from guards.core.gate.conditions.priority import skips_the_queue
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas, stranded_replicas
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Departure, Replacement

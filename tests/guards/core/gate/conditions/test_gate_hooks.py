@@ -6,15 +6,8 @@ import pytest
 
 from guards.core.gate.conditions.checks import ROUTINE
 from guards.core.gate.conditions.data_safety import most_open
-from guards.core.gate.conditions.hooks import (
-    after_hooks,
-    departure_of,
-    has_machine_hooks,
-    is_due,
-    lacking,
-    wait_for,
-    with_pending_hooks,
-)
+from guards.core.gate.conditions.departures import departure_of, with_pending_hooks
+from guards.core.gate.conditions.hooks import after_hooks, has_machine_hooks, is_due, lacking, wait_for
 from guards.core.replacements import Departure
 from guards.core.rollout.tracking.rounds import has_running_hooks, is_in_hooks
 from guards.core.rounds import HookRun, Preparation

@@ -13,9 +13,9 @@ from guards.core.gate.conditions.records import (
     open_replacements,
     other_replacements,
     records,
-    soak_of,
     unproven_successors,
 )
+from guards.core.gate.conditions.soak import soak_of
 from guards.core.gate.machines.tracking import tracked
 from guards.core.model import Machine, Ready
 from guards.core.replacements import Cause, Departure, Replacement

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import out_of_the_cycle
+from guards.core.gate.conditions.upgrade_cycle import out_of_the_cycle
 from guards.core.gate.machines.removals import removals
 from tests.support.gate.polls import SOAK, cases, make_poll, pool_of, record
 

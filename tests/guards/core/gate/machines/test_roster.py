@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.machines.roster import Group, departures, entry_of, groups, inferred, is_back, name_in
+from guards.core.gate.machines.inference import inferred
+from guards.core.gate.machines.roster import Group, departures, entry_of, groups, is_back, name_in
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement

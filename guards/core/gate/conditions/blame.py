@@ -1,0 +1,41 @@
+"""Tell the operator when a wait may be a side effect of a before hook.
+
+For example, a `beforeMachine` hook stops a storage daemon, and the storage's health check then fails and holds the
+machine. The status message names the hook in that case. No permit depends on this module.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from guards.core.gate.conditions.checks import is_failing
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.core.rounds import blame
+from guards.core.verdict import Wait
+from guards.shared.rules import traits
+
+
+def with_blame(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:
+    """Return the wait, with a remark that names the before hooks which may have caused it.
+
+    For example, a hook that stops a storage daemon can make a health check fail. The remark affects only messages.
+    """
+    subject = subject_of(wait)
+    hooks = poll.run_state.blamed.get(subject, _recent_hooks(poll, machines)) if subject else ""
+    return replace(wait, seen="; ".join(filter(None, (blame(hooks), wait.seen))))
+
+
+def subject_of(wait: Wait) -> str:
+    """Return the key of this wait in `RunState.blamed`, or "" if no hook can be its cause."""
+    if wait.rule == "check":
+        return f"check {wait.key.partition(' ')[0]}" if is_failing(wait) else ""
+    return wait.rule if traits(wait.rule).blames_hooks else ""
+
+
+def _recent_hooks(poll: Poll, machines: Iterable[Machine]) -> str:
+    """Describe the before hooks that are running or have just ended for one of the machines. Empty if none are."""
+    for machine in machines:
+        preparation = poll.run_state.preparations.get(machine.name)
+        if preparation and preparation.is_recent(poll.snapshot.server_time):
+            return preparation.hooks
+    return ""

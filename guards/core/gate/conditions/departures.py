@@ -1,0 +1,119 @@
+"""Save the inputs of a machine's `afterMachine` hooks, because the Machine is gone by the time that they run.
+
+The inputs are a `Departure` in the replacement's record:
+
+1. When the machine gets its permit, the `Departure` is saved in `Replacement.permitted`.
+2. When the removal or in-place update begins, it moves to `Replacement.pending`.
+3. When the hooks have succeeded, it is dropped, and the soak time can begin.
+"""
+
+from dataclasses import replace
+
+from guards.core.gate.conditions.hooks import (
+    find_before_machine_run,
+    find_hook_run_in_round,
+    find_machine,
+    has_finished_after_hooks,
+    has_succeeded_for,
+    hooks_in,
+)
+from guards.core.gate.machines.accounting import expected_to_go, gate_of
+from guards.core.gate.machines.roster import key_of
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, is_ready
+from guards.core.replacements import Departure, Replacement
+from guards.shared.hooks import Phase
+
+
+def departure_of(poll: Poll, name: str) -> Departure:
+    """Return the input of a Machine's hooks: its Node, addresses and version, and the `beforeMachine` results."""
+    run = find_before_machine_run(poll, name)
+    preparation = poll.run_state.preparations.get(name)
+    if run is None and preparation:  # an operator's override can let the machine go after its round has ended
+        run = find_hook_run_in_round(poll, preparation.round, Phase.BEFORE_MACHINE)
+    results = {}
+    if has_succeeded_for(run, name):
+        for hook in run.names:
+            if hook not in run.results:  # its result was too long, and no other hook's result may take its place
+                results[hook] = ""
+            elif run.results[hook]:
+                results[hook] = run.results[hook]
+    machine = find_machine(poll, name)
+    if machine is None:
+        return Departure(machine=name, prepared=results)
+    return Departure(name, machine.node, ",".join(machine.addresses), machine.version, results)
+
+
+def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
+    """Return the record with `permitted` and `pending` updated for this poll."""
+    if not hooks_in(poll, record.pool, Phase.AFTER_MACHINE):
+        return replace(record, permitted=None, pending=())
+    stored_records = gate_of(poll.snapshot).records.replacements
+    stored = next((other for other in stored_records if other.name == record.name), None)
+    was_pending = stored.pending if stored else ()
+    permitted = stored.permitted if stored else None
+
+    pending = [departure for departure in was_pending if not has_finished_after_hooks(poll, record, departure.machine)]
+    name = _just_departed(poll, record, stored)
+    if name and all(departure.machine != name for departure in pending):
+        if permitted and permitted.machine == name:  # its Machine may be gone by now
+            pending.append(permitted)
+        else:
+            pending.append(departure_of(poll, name))
+
+    available_at = record.available_at
+    if available_at and was_pending and not pending:  # the soak time and the checks follow the hooks
+        available_at = poll.snapshot.server_time
+    permitted = _permitted_departure(poll, record, permitted)
+    return replace(record, permitted=permitted, pending=tuple(pending), available_at=available_at)
+
+
+def _just_departed(poll: Poll, record: Replacement, stored: Replacement | None) -> str:
+    """Return the name of the Machine whose removal or update has just started, or "" if none needs hooks.
+
+    A new Machine that was never Ready leaves nothing to clean up, so it needs no hooks. But if it disappeared between
+    two polls without a permit, it may have become Ready unseen, and the hooks do run.
+    """
+    if stored and stored.departed_at:
+        is_same = (stored.departed_at, stored.departed) == (record.departed_at, record.departed)
+        unseen = stored.permitted is None and find_machine(poll, record.departed) is None
+        if is_same or not (stored.was_ready or unseen):
+            return ""
+    machine = find_machine(poll, record.successor) if record.in_place else None
+    permitted = stored.permitted if stored else None
+    if machine and _was_updated(machine, permitted):
+        return machine.name
+    return record.departed
+
+
+def _was_updated(machine: Machine, permitted: Departure | None) -> bool:
+    """Return whether an in-place update is running, or has followed the machine's permit.
+
+    The time of the Updating condition is no evidence: an upgrade of Cluster API or a restore changes it too. Nor is
+    the spec, which a second commit outdates again. But an update always interrupts the Machine's Ready condition.
+    """
+    if machine.updating:
+        return True
+    if permitted is None or permitted.machine != machine.name:
+        return False
+    if is_ready(machine) and machine.ready_since and machine.update_changed_at:
+        return machine.ready_since >= machine.update_changed_at
+    return True
+
+
+def _permitted_departure(poll: Poll, record: Replacement, stored: Departure | None) -> Departure | None:
+    """Return the inputs for the `afterMachine` hooks of the Machine that is about to be removed, or None.
+
+    `stored` has the inputs that an earlier poll saved. They are kept if the `beforeMachine` results are no longer
+    available because the Machine's round has ended: a controller may still use the permit, even after its revocation.
+    """
+    pool = next((pool for pool in poll.snapshot.pools if key_of(pool) == record.pool), None)
+    name = record.successor if record.departed_at else record.name
+    if pool is None or not _is_expected(poll, pool, name):
+        return None
+    current = departure_of(poll, name)
+    return stored if stored and stored.machine == name and not current.prepared else current
+
+
+def _is_expected(poll: Poll, pool: Pool, name: str) -> bool:
+    return any(machine.name == name for machine in expected_to_go(poll, pool))

@@ -1,0 +1,52 @@
+"""Decide whether a replacement is still in its soak time.
+
+The soak time is a configured pause after a successor has become available. It gives a fault time to show, and
+replicated storage time to rebuild its copies, before the next machine is removed.
+"""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from guards.core.gate.conditions.checks import checks_of
+from guards.core.gate.machines.accounting import holds_scale_down
+from guards.core.gate.machines.roster import pool_of
+from guards.core.poll import Poll, age
+from guards.core.replacements import Cause, Replacement
+from guards.core.verdict import Wait
+from guards.shared.canary import parse_canary
+from guards.shared.durations import format_duration
+
+
+def soak_time(poll: Poll, key: str) -> timedelta:
+    """Return the soak time of the pool that `key` identifies, such as `control-plane` or `workers/NAME`."""
+    by_pool = parse_canary(poll.parameters.canary)
+    settings = by_pool.get(key) or by_pool.get("")
+    return settings.soak if settings else timedelta(0)
+
+
+def soak_of(poll: Poll, record: Replacement) -> Iterator[Wait]:
+    """Yield a reason to wait if the replacement's new machine, or a held scale-down, is still in its soak time."""
+    since = record.available_at
+    if since is None or not _needs_soak(poll, record):
+        return
+    duration = soak_time(poll, record.pool)
+    soaked = age(since, poll)
+    if soaked >= duration:
+        return
+    until = poll.snapshot.server_time + duration - soaked
+    event = f"{record.departed or record.name} left" if record.scale_down else f"{record.successor} became available"
+    reason = f"{pool_of(poll, record) or record.pool} soaks for {format_duration(duration)}"
+    about = f"the soak time until {until:%Y-%m-%d %H:%M:%S} UTC"
+    yield Wait("soak", reason, f"{event} at {since:%H:%M:%S} UTC", until, about=about)
+
+
+def _needs_soak(poll: Poll, record: Replacement) -> bool:
+    """Return whether the soak time applies to the record. Only a scale-down can be exempt."""
+    if not record.scale_down:
+        return True
+    pool = pool_of(poll, record)
+    if pool is not None and holds_scale_down(poll.snapshot, pool):
+        return True
+    # After a scale-down, the health checks normally show that the storage has rebuilt the lost copies. If a run has
+    # permitted the removal and the pool has no check, only the soak time gives the storage time to do so.
+    return record.cause is Cause.PERMIT and not checks_of(poll, [record.pool])

@@ -1,0 +1,94 @@
+"""Detect the deadlock between a control-plane upgrade and a lost worker (an "upgrade cycle"), and offer remedies.
+
+Cluster API creates no worker while the control plane changes its version. Suppose that a storage worker dies during the
+upgrade. The storage's health check fails until the worker is replaced, and the failing check holds the next
+control-plane machine. The upgrade then never finishes, so the worker is never replaced: it is "stranded".
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.overrides import last_copy_warning
+from guards.core.gate.machines.health import unchanged_for
+from guards.core.gate.machines.order import living
+from guards.core.gate.machines.removals import Loss, Removal, loss_of
+from guards.core.gate.machines.versions import could_join_now, waits_for_control_plane
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.core.wording import few
+from guards.parameters import Scope
+from guards.shared.remedies import Remedy, by_loss, safe
+
+
+def upgrade_cycle(poll: Poll, pool: Pool, hold: str) -> str:
+    """Describe how the control plane `pool` and the workers that need its upgrade wait for each other; "" if none do.
+
+    This cycle includes Cluster API's own wait, so no order of removals can break it.
+    """
+    short = [str(workers) for workers in poll.snapshot.pools if stranded_replicas(poll, workers)]
+    if pool.scope is not Scope.CONTROL_PLANE or not short:
+        return ""
+    return (
+        f"{hold} while {few(short)} lacks a machine, which Cluster API creates only after the control plane's upgrade"
+    )
+
+
+def cycle_holds(poll: Poll, pool: Pool, removal: Removal, hold: str, *instead: Remedy) -> Iterator[Finding]:
+    """Yield the finding for an `upgrade_cycle` through `hold`, if there is one. `instead` has further remedies."""
+    if text := upgrade_cycle(poll, pool, hold):
+        yield Finding("cycle", text, remedies=by_loss((*out_of_the_cycle(poll, removal), *instead)))
+
+
+def out_of_the_cycle(poll: Poll, removal: Removal) -> tuple[Remedy, ...]:
+    """Return the remedies for an `upgrade_cycle` that holds this removal of a control-plane machine.
+
+    A machine that may have the last copy gets an override only if the versions rule out creating the workers first.
+    """
+    stranded: set[str] = set()
+    for pool in poll.snapshot.pools:
+        stranded.update(stranded_workers(poll, pool))
+    down = [machine for machine in poll.snapshot.machines if machine.name in stranded and machine.node]
+    remedies = [commands.repairing(poll, machine) for machine in down[:1]]
+    remedies.append(safe("revert the control plane's version in git"))
+    short = [pool for pool in poll.snapshot.pools if stranded_replicas(poll, pool)]
+    joining = [pool for pool in short if could_join_now(poll.snapshot, pool)]
+    remedies += [commands.creating_during_the_upgrade(poll, pool) for pool in joining[:1]]
+    warning = last_copy_warning(poll, removal.machines)
+    if not warning or joining != short:
+        text = f"permit the control plane's machines one by one, without checks and hooks, starting with {removal}"
+        if warning:
+            text += f", which {warning}"
+        remedies.append(commands.overriding(poll, removal.machines[0], text))
+    return tuple(remedies)
+
+
+def blocked_replicas(poll: Poll, pool: Pool) -> int:
+    """Count the workers that Cluster API does not create until the control plane has its new version."""
+    missing = pool.replicas - len(poll.snapshot.machines_in(pool))
+    return missing if missing > 0 and waits_for_control_plane(poll.snapshot, pool) else 0
+
+
+def stranded_replicas(poll: Poll, pool: Pool) -> int:
+    """Count the pool's missing or unavailable workers that cannot be replaced until the control plane is upgraded."""
+    return blocked_replicas(poll, pool) + len(stranded_workers(poll, pool))
+
+
+def stranded_workers(poll: Poll, pool: Pool) -> list[str]:
+    """Return the names of the unavailable workers that cannot be replaced until the control plane is upgraded.
+
+    A worker whose Node may still be running workloads is included only once it has been unavailable for `repairAfter`,
+    because it may recover.
+    """
+    lost = []
+    for machine in living(poll.snapshot.machines_in(pool)):
+        if machine.outdated and _is_lost(poll, machine):
+            lost.append(machine.name)
+    return lost if lost and waits_for_control_plane(poll.snapshot, pool) else []
+
+
+def _is_lost(poll: Poll, machine: Machine) -> bool:
+    loss = loss_of(poll, machine)
+    if loss is Loss.DEGRADED:
+        return unchanged_for(machine, poll) >= poll.parameters.repair_after
+    return loss <= Loss.BROKEN

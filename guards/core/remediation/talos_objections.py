@@ -1,0 +1,96 @@
+"""The rules that forbid a reboot or delete because of what the machines answer on their Talos API.
+
+Cluster API's conditions can be out of date, so a run also asks the machines themselves. The answers must confirm that
+the stuck machine (the "target") is down, and that the other machines (its "peers") are up.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.evidence import Answer, same_host
+from guards.core.lease_state import Action
+from guards.core.remediation.case import Case
+from guards.core.remediation.ladder import has_stayed_silent, is_maintenance, is_unreachable
+from guards.core.verdict import Finding
+from guards.shared.durations import format_duration
+from guards.shared.remedies import safe
+
+WORKING_STAGES = ("booting", "running")
+"""The Talos machine stages in which a reboot or delete is allowed.
+
+In any other stage, Talos is busy with an operation that must not be interrupted.
+"""
+
+
+def may_come_up(case: Case) -> bool:
+    """Return whether the machine may still be starting: it never had a Node, or is installing or booting now."""
+    if isinstance(case.answer, Answer):
+        return any(_check_stage(case, case.answer))
+    return not case.machine.node
+
+
+def check_peer_answers(case: Case) -> Iterator[Finding]:
+    """Forbid remediation unless every other machine responds on its Talos API.
+
+    Each response must give that machine's own hostname, and show that Talos is booting or running.
+    """
+    for machine in case.peers:
+        answer = case.answers.machines.get(machine.uid)
+        if not isinstance(answer, Answer):
+            yield Finding("R-silence", f"{machine.name} does not answer: {answer.text if answer else 'not queried'}")
+        elif not same_host(machine.node, answer.hostname):
+            yield Finding(
+                "R-identity",
+                f"{answer.address} answers as {answer.hostname}, expected {machine.node} of {machine.name}",
+            )
+        elif answer.stage not in WORKING_STAGES:
+            yield Finding("R-stage", f"{machine.name}: Talos is in stage {answer.stage}, and may go down next")
+
+
+def check_target_answer(case: Case) -> Iterator[Finding]:
+    """Forbid the action unless the machine's Talos API response, or its lasting silence, confirms that it is stuck."""
+    answer = case.answer
+    if not case.machine.addresses:
+        yield Finding("R-silence", "its Machine lists no IP address: its Talos API cannot be queried")
+    if answer is None:
+        yield Finding("R-silence", "it is not known to be unreachable: it was not queried")
+    elif isinstance(answer, Answer):
+        if answer.ready:
+            check = safe("check that Cluster API's controllers are running")
+            yield Finding("R-sight", "Talos reports the machine and its Node as healthy", remedies=(check,))
+        yield from _check_identity(case, answer)
+        yield from _check_stage(case, answer)
+    elif is_maintenance(answer):
+        yield Finding("R-maintenance", f"{answer.text}: a reboot or delete cannot help; insecure access is never used")
+    elif not is_unreachable(answer):
+        yield Finding("R-silence", f"it is not known to be unreachable: {answer.text}")
+    elif case.rung.action is Action.REBOOT or not has_stayed_silent(case.machine, case.poll):
+        # An unreachable machine cannot be rebooted, and is deleted only once its silence has lasted.
+        yield Finding("R-silence", f"{answer.text}; {_explain_silence(case)}")
+
+
+def _explain_silence(case: Case) -> str:
+    since = case.poll.run_state.silent_since.get(case.machine.uid)
+    if since is not None:
+        return f"counts as a failed reboot at {since + case.poll.parameters.stuck_after:%H:%M:%S} UTC"
+    if not case.machine.kubelet_silent:
+        return "its kubelet still reports: only the connection from this pod is broken (route, firewall, apid)"
+    return "inconclusive while most other machines are unreachable too, or none is queried"
+
+
+def _check_identity(case: Case, answer: Answer) -> Iterator[Finding]:
+    """Forbid the action if another host responds at the machine's address."""
+    if case.machine.node and not same_host(case.machine.node, answer.hostname):
+        yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, expected {case.machine.node}")
+    for other in case.poll.snapshot.machines:
+        if other.uid != case.machine.uid and same_host(other.node, answer.hostname):
+            yield Finding("R-identity", f"{answer.address} answers as {answer.hostname}, the node of {other.name}")
+
+
+def _check_stage(case: Case, answer: Answer) -> Iterator[Finding]:
+    """Forbid the action while Talos is busy, or has only just booted."""
+    if answer.stage not in WORKING_STAGES:
+        yield Finding("R-stage", f"Talos is in stage {answer.stage}, must be {' or '.join(WORKING_STAGES)}")
+    if answer.up_for < case.poll.parameters.stuck_after:
+        uptime = format_duration(answer.up_for)
+        limit = format_duration(case.poll.parameters.stuck_after)
+        yield Finding("R-stage", f"it booted {uptime} ago: it has until stuckAfter ({limit}) to come up")
