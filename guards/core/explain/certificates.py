@@ -34,6 +34,7 @@ class Rotation:
     is_late: bool
     """Whether a machine would be replaced too late, even if only the windows and the timed waits held it."""
     text: str
+    """The status message, such as "the certificates of cp-1 expire at ... unless it is replaced"."""
 
 
 def held_rotation(poll: Poll) -> Rotation | None:
@@ -45,7 +46,7 @@ def held_rotation(poll: Poll) -> Rotation | None:
         if not any(machine.certificates_expire_at for machine in snapshot.machines_in(pool)):
             continue
         if is_held(snapshot, pool) or lacks_permits or is_paused(poll, pool):
-            return _rotation(poll, pool)
+            return _build_rotation(poll, pool)
     return None
 
 
@@ -54,13 +55,14 @@ def is_paused(poll: Poll, pool: Pool) -> bool:
     return poll.snapshot.cluster.paused or pool.is_paused
 
 
-def _rotation(poll: Poll, pool: Pool) -> Rotation | None:
+def _build_rotation(poll: Poll, pool: Pool) -> Rotation | None:
     """Describe the earliest expiry among the machines to replace. None if none of them has a known one."""
     now = poll.snapshot.server_time
-    machines = _to_replace(poll, pool)
+    machines = _machines_to_replace(poll, pool)
     dates = [(machine.certificates_expire_at, machine.name) for machine in machines if machine.certificates_expire_at]
     if not dates:
         return None
+
     expires_at, name = min(dates)
     if expires_at <= now:
         text = f"the certificates of {name} expired at {_format_time(expires_at)}"
@@ -74,14 +76,17 @@ def _rotation(poll: Poll, pool: Pool) -> Rotation | None:
     return Rotation(pool, expires_at, is_due=is_due, is_late=False, text=f"{text} unless it is replaced")
 
 
-def _to_replace(poll: Poll, pool: Pool) -> list[Machine]:
+def _machines_to_replace(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that the provider wants to replace, in its order."""
     machines = by_priority(poll.snapshot, pool, living(poll.snapshot.machines_in(pool)))
     return [machine for machine in machines if machine.outdated or _needs_rotation(poll, pool, machine)]
 
 
 def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Apply the provider's own rule, because a paused provider marks no machine as outdated."""
+    """Return whether the machine's certificates expire within the pool's rotation period.
+
+    The provider normally marks such a machine as outdated. A paused provider does not, so its rule is repeated here.
+    """
     if not pool.rotates_before or machine.certificates_expire_at is None:
         return False
     return machine.certificates_expire_at - poll.snapshot.server_time < pool.rotates_before
@@ -89,21 +94,22 @@ def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
 def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
     """Schedule the machines one after another, and describe the first that misses its date. Empty if none does."""
-    free_at = poll.snapshot.server_time
+    next_start_at = poll.snapshot.server_time
     for wait in poll.run_state.waits:
         if wait.until and wait.pool == pool.reference:
-            free_at = max(free_at, wait.until)
-    gap = max(settings(poll, pool).soak, longest_stable_for(poll, pool))
+            next_start_at = max(next_start_at, wait.until)
+
+    pause_between = max(settings(poll, pool).soak, longest_stable_for(poll, pool))
     for machine in machines:
-        start = earliest_start(poll, pool, free_at)
+        start = earliest_start(poll, pool, next_start_at)
         if start is None:
             return ""  # the run fails with `no-window`, and that message has the date
         end = start + needed(poll, pool)
-        # Any other wait goes unreported for PATIENCE, so that much time must be left.
+        # An unplanned wait, such as a failing check, alerts the operator only after `PATIENCE`, so allow for that.
         if machine.certificates_expire_at and end + PATIENCE > machine.certificates_expire_at:
             # Only the day is shown, so that the text does not change at every poll.
             return f"the replacement of {machine.name} is expected on {end:%Y-%m-%d}, which is too late"
-        free_at = end + gap
+        next_start_at = end + pause_between
     return ""
 
 
@@ -119,26 +125,31 @@ def expiry_note(poll: Poll) -> str:
 
 def rotation_finding(poll: Poll, rotation: Rotation, *, active: bool) -> Finding:
     """Return the date with its remedies. `active` means that a run is in progress, whose settings are fixed."""
-    remedies = _remedies(poll, rotation, active=active)
+    remedies = _rotation_remedies(poll, rotation, active=active)
     return Finding("certificates", rotation.text, rotation.pool.reference, remedies=remedies)
 
 
-def _remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple[Remedy, ...]:
-    """Return how to get a run that is in time. An approval, a check and a pause have remedies of their own."""
+def _rotation_remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple[Remedy, ...]:
+    """Return how to start a run that replaces the machines before their certificates expire.
+
+    A pending approval, a failing check and a pause are left out, because their own findings have the remedies.
+    """
     if not (rotation.is_due and is_held(poll.snapshot, rotation.pool)):
         return ()
+
     steps = []
-    if changes := _changes_to_be_in_time(poll, rotation):
+    if changes := _speed_up_changes(poll, rotation):
         steps.append(Step(f"{' or '.join(changes)} in rollout.yaml, export and apply"))
     elif poll.parameters.covers(Scope.CONTROL_PLANE):
         return ()  # another run would be no faster than this one
+
     if active:
         steps.append(stop_active_run(poll))
     submit = commands.submit(next_run(poll), acknowledge=active or poll.parameters.acknowledges)
     return (new_run(submit, *steps, text=f"start a run that rolls out {rotation.pool}"),)
 
 
-def _changes_to_be_in_time(poll: Poll, rotation: Rotation) -> list[str]:
+def _speed_up_changes(poll: Poll, rotation: Rotation) -> list[str]:
     """Return the changes to the config file that would speed up a late rotation."""
     if not rotation.is_late:
         return []

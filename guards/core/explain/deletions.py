@@ -37,13 +37,13 @@ def stuck_deletions(poll: Poll) -> Iterator[Finding]:
     """Yield a finding for each Machine that has been deleting for too long."""
     overdue = []
     for machine in others(poll.snapshot):
-        if machine.deleting_since and age(machine.deleting_since, poll) >= _limit(poll, machine):
+        if machine.deleting_since and age(machine.deleting_since, poll) >= _stuck_threshold(poll, machine):
             overdue.append((machine.deleting_since, machine))
     overdue.sort(key=itemgetter(0))
 
     provider_findings = {finding.machine: finding for finding in provider_stages(poll)}
     for since, machine in overdue[:MOST]:
-        finding = _stuck_deletion(poll, machine, since)
+        finding = _describe_stuck_deletion(poll, machine, since)
         provider_finding = provider_findings.get(machine.name)
         if provider_finding is None:
             yield finding
@@ -62,22 +62,24 @@ def deletion_findings(poll: Poll) -> Iterator[Finding]:
             yield finding
 
 
-def _stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> Finding:
+def _describe_stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> Finding:
     """Describe a deletion by the stage that its Machine reports."""
     teardown = machine.teardown or Teardown()
-    stage = _STAGES.get(teardown.reason, _unknown)
+    explain_stage = _STAGES.get(teardown.reason, _explain_unknown_stage)
     if machine.paused or poll.snapshot.cluster.paused:  # no stage can end during a pause
-        stage = _paused
-    awaited, remedies = stage(poll, machine, teardown)
+        explain_stage = _explain_pause
+    awaited, remedies = explain_stage(poll, machine, teardown)
+
     # If an earlier stage took most of the time, this one may still end by itself, so it is too soon to skip it.
-    if teardown.since and age(teardown.since, poll) < _limit(poll, machine) / 2:
+    if teardown.since and age(teardown.since, poll) < _stuck_threshold(poll, machine) / 2:
         remedies = [remedy for remedy in remedies if remedy.loss is Risk.NOTHING]
+
     gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {awaited}"
     text = f"{gist} ({machine.deletion})" if machine.deletion else gist
     return Finding("stuck-deletion", text, f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)
 
 
-def _limit(poll: Poll, machine: Machine) -> timedelta:
+def _stuck_threshold(poll: Poll, machine: Machine) -> timedelta:
     """Return `stuckAfter`, or the timeout if that is shorter, so that a run which times out has the remedies."""
     return min(poll.parameters.stuck_after, poll.progress_timeout(machine.scope))
 
@@ -86,7 +88,7 @@ def _annotate_command(poll: Poll, machine: Machine, change: str) -> str:
     return commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {change}")
 
 
-def _drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     unblock = f"let the pods of {machine.name} be evicted, which storage may prevent until it has another copy"
     skip = f"if the data of {machine.name} exists elsewhere, skip its drain, which kills its pods and can lose data"
     return f"the drain of Node {machine.node}", [
@@ -95,7 +97,7 @@ def _drain(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list
     ]
 
 
-def _volumes(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_volume_detach(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     unblock = f"find out why the CSI driver does not detach the volumes of {machine.name}"
     skip = f"stop waiting for the volumes of {machine.name}, which can lose data that it has not written yet"
     return f"the volumes of Node {machine.node} to detach", [
@@ -104,7 +106,8 @@ def _volumes(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, li
     ]
 
 
-def _hooks(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_hooks(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+    """Describe a wait for deletion hooks, and offer to remove each hook that does not protect etcd."""
     awaited = f"the hook {few(teardown.hooks)}" if teardown.hooks else "a hook"
     removable = [hook for hook in teardown.hooks if not _may_be_etcd_hook(poll, machine, hook)]
     if teardown.hooks and not removable:
@@ -128,12 +131,12 @@ def _may_be_etcd_hook(poll: Poll, machine: Machine, hook: str) -> bool:
     return any(part in hook for part in _ETCD_HOOKS)
 
 
-def _infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_infrastructure(poll: Poll, machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
     awaited = f"its infrastructure: {teardown.infrastructure} keeps a finalizer"
     return awaited, [looking_into(poll, machine, teardown), *giving_up(poll, machine, teardown)]
 
 
-def _bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tuple[str, list[Remedy]]:
     config = teardown.bootstrap
     skip = f"remove the finalizers of {config}, which skips the bootstrap provider's cleanup"
     return f"its bootstrap configuration: {config} keeps a finalizer", [
@@ -142,7 +145,7 @@ def _bootstrap(poll: Poll, _machine: Machine, teardown: Teardown) -> tuple[str, 
     ]
 
 
-def _node(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_node_deletion(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     # A printed `kubectl delete node` would reach the management cluster, which may have a Node of that name.
     return f"the deletion of Node {machine.node}", [
         inspection("read why Cluster API's controller cannot delete the Node", commands.CORE_CONTROLLER),
@@ -150,7 +153,7 @@ def _node(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[
     ]
 
 
-def _paused(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_pause(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     if machine.paused:
         subject = f"Machine {machine.name}"
         command = commands.end_maintenance(poll, machine).command
@@ -160,7 +163,7 @@ def _paused(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, lis
     return f"the paused {subject}", [safe(f"resume {subject} once the reason for its pause is gone", command)]
 
 
-def _unknown(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
+def _explain_unknown_stage(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, list[Remedy]]:
     return "Cluster API's controller, or for another controller's finalizer", [
         inspection("check Cluster API's controller and its log", commands.CORE_CONTROLLER),
         inspection(f"check who owns the finalizers of {machine.name}", commands.describe_machines(poll, machine)),
@@ -168,12 +171,12 @@ def _unknown(poll: Poll, machine: Machine, _teardown: Teardown) -> tuple[str, li
 
 
 _STAGES: Mapping[str, Stage] = {
-    "WaitingForPreDrainHook": _hooks,
-    "DrainingNode": _drain,
-    "WaitingForVolumeDetach": _volumes,
-    "WaitingForPreTerminateHook": _hooks,
-    "WaitingForInfrastructureDeletion": _infrastructure,
-    "WaitingForBootstrapDeletion": _bootstrap,
-    "DeletingNode": _node,
+    "WaitingForPreDrainHook": _explain_hooks,
+    "DrainingNode": _explain_drain,
+    "WaitingForVolumeDetach": _explain_volume_detach,
+    "WaitingForPreTerminateHook": _explain_hooks,
+    "WaitingForInfrastructureDeletion": _explain_infrastructure,
+    "WaitingForBootstrapDeletion": _explain_bootstrap,
+    "DeletingNode": _explain_node_deletion,
 }
 """The stages of a deletion, by the reason of the Machine's Deleting condition."""

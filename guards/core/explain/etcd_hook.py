@@ -1,4 +1,9 @@
-"""Report what a control-plane Machine's deletion waits for, if a pre-terminate hook removes its etcd member."""
+"""Report what a control-plane Machine's deletion waits for, if a pre-terminate hook removes its etcd member.
+
+Some control-plane providers put such a hook on each Machine. After the drain, the deletion pauses until the provider
+has removed the etcd member and then the hook. The provider refuses if that would cost etcd its quorum. If the provider
+is not running, the hook is "unserved", and the deletion does not continue.
+"""
 
 from collections.abc import Iterator
 
@@ -16,11 +21,11 @@ def provider_stages(poll: Poll) -> Iterator[Finding]:
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         for deletion in pool.deletions:
             if deletion.stage:
-                text, remedies = _stage(deletion, pool, poll)
+                text, remedies = _describe_stage(deletion, pool, poll)
                 yield Finding(deletion.stage, text, f"Machine {deletion.machine}", remedies=remedies)
 
 
-def _stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:
+def _describe_stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:
     """Return the description of the deletion's stage, and the remedies if that stage needs an operator."""
     detail = f" ({deletion.detail})" if deletion.detail else ""
     match deletion.stage:

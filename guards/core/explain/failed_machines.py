@@ -1,4 +1,9 @@
-"""Find the failed machines that no ordinary run replaces, and the remedies that keep or give up their data."""
+"""Find the failed machines that no ordinary run replaces, and the remedies that keep or give up their data.
+
+A rollout replaces only outdated machines. A failed machine therefore stays if it is up to date. It also stays if its
+removal could cost etcd its quorum, or destroy the last copy of some data. An operator must then either fix the machine
+or decide to wipe it.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -32,8 +37,8 @@ def failures_in(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator[Failure]
 
     `is_outage` means that the budget is exceeded, several machines with data are down, or a repair run is offered.
     """
-    down = _needed_and_down(poll, pool)
-    # Neither of two members gets a permit while the other is down, even if that is only for maintenance.
+    down = _needed_down_machines(poll, pool)
+    # If two control-plane machines are down, neither gets a permit, even if one of them is only under maintenance.
     held_by_quorum = pool.scope is Scope.CONTROL_PLANE and len(down) > 1
     for machine in down:
         if machine.maintenance_marks:
@@ -43,10 +48,11 @@ def failures_in(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator[Failure]
             yield Failure(pool, machine)
 
 
-def _needed_and_down(poll: Poll, pool: Pool) -> list[Machine]:
+def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
+    """Return the pool's machines that are down, except those that are starting, leaving, or surplus without a Node."""
     machines = living(poll.snapshot.machines_in(pool))
     hosted = [machine for machine in machines if not never_had_a_node(machine)]
-    if len(hosted) >= pool.replicas:  # the pool is complete without the others
+    if len(hosted) >= pool.replicas:  # the pool is complete without the machines that never had a Node
         machines = hosted
     down = [machine for machine in machines if not machine.leaving and is_down(machine, poll)]
     return [machine for machine in down if not is_starting(poll, machine)]
@@ -58,20 +64,26 @@ def keeping_its_data(poll: Poll, failure: Failure) -> Iterator[Remedy]:
     submit = commands.submit_for(poll, pool, acknowledge=True)
     yield commands.repairing(poll, machine)
 
-    if not machine.awaits_bootstrap_data:  # otherwise a host is not what it waits for
+    # A machine that still waits for its bootstrap data would not be helped by another host.
+    if not machine.awaits_bootstrap_data:
         is_hostless_worker = never_had_a_node(machine)
         if is_hostless_worker or not (machine.node or machine.has_host):
             yield new_run(submit, Step(f"{machine.name} waits for a host, so add one"))
         if is_hostless_worker and len(living(poll.snapshot.machines_in(pool))) <= pool.replicas:
             loss = Risk.DATA if keeps_disks(poll) else Risk.NOTHING
-            yield new_run(submit, *_scaling_away(poll, pool, machine), loss=loss)
+            yield new_run(submit, *_scale_down_steps(poll, pool, machine), loss=loss)
+
     if not machine.outdated and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
         yield new_run(submit, Step(f"if the spec is at fault, {revert}"))
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return False for a machine that has served with the same spec as an available one, as after a revert."""
+    """Return whether the pool's current spec could be why the machine is down.
+
+    The spec is not suspected if the machine has completed its start, and another machine is available with the same
+    spec.
+    """
     if is_empty(poll, machine) or not machine.node:
         return True
     if any(record.successor == machine.name for record in open_replacements(poll)):
@@ -79,11 +91,11 @@ def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     return not any(is_available(peer) and not peer.outdated for peer in poll.snapshot.machines_in(pool))
 
 
-def _scaling_away(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
+def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
     """Return the steps that scale the pool down by one without taking a worker with data."""
     condition = f"if the host of {hostless.name} is lost"
     scale = f"set replicas of {pool} to {max(0, pool.replicas - 1)} in git"
-    at_risk = _may_go_instead(poll, pool, hostless)
+    at_risk = _workers_at_risk(poll, pool, hostless)
     if not at_risk:
         return [Step(f"{condition}, {scale}")]
 
@@ -95,7 +107,7 @@ def _scaling_away(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
     return [*marks, Step(scale)]
 
 
-def _may_go_instead(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
+def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
     """Return the workers with data that a scale-down by one may take without a permit."""
     peers = with_same_owner(poll, pool, hostless)
     if len(peers) < pool.replicas:
@@ -107,9 +119,9 @@ def _may_go_instead(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
 def wiping(poll: Poll, failure: Failure) -> Iterator[Remedy]:
     """Yield how to replace a machine whose Node has failed. The gate does not hold a manual delete."""
     pool, machine = failure.pool, failure.machine
-    when = f"if {machine.name} is beyond repair and its data exists elsewhere"
+    condition_text = f"if {machine.name} is beyond repair and its data exists elsewhere"
     if pool.scope is Scope.CONTROL_PLANE:
-        yield manual_delete(poll, machine, when)
+        yield manual_delete(poll, machine, condition_text)
     elif machine.node and machine.node_ready is not Ready.TRUE:
         delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
-        yield Remedy(f"{when}, delete it, which skips all checks", delete, Risk.DATA)
+        yield Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)

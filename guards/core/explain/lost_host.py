@@ -18,7 +18,7 @@ from guards.shared.remedies import Remedy, Step, inspection
 
 
 @dataclass(frozen=True, slots=True)
-class _Provider:
+class _ProviderAdvice:
     """What differs between infrastructure providers."""
 
     investigate: Remedy
@@ -32,7 +32,7 @@ class _Provider:
 
 def looking_into(poll: Poll, machine: Machine, teardown: Teardown) -> Remedy:
     """Return the remedy that lets the provider finish the deletion."""
-    return _provider(poll, machine, teardown).investigate
+    return _provider_advice(poll, machine, teardown).investigate
 
 
 def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Remedy]:
@@ -45,18 +45,19 @@ def giving_up(poll: Poll, machine: Machine, teardown: Teardown) -> Iterator[Reme
         peers = living(poll.snapshot.machines_of(Scope.CONTROL_PLANE))
         if not peers:
             return  # its disks have the only copy of etcd's data
-        steps.append(_out_of_etcd(poll, machine, peers))
-    steps.append(_provider(poll, machine, teardown).retire)
+        steps.append(_etcd_removal_step(poll, machine, peers))
+
+    steps.append(_provider_advice(poll, machine, teardown).retire)
     steps.append(Step("power the host off and disconnect its power, so that it cannot rejoin with its old data"))
     text = (
         f"remove the finalizers of {teardown.infrastructure}, which gives up the host and its data without a wipe, so "
         "that its successor needs another host"
     )
-    drop = commands.drop_finalizers(poll, teardown.infrastructure)
-    yield Remedy(text, drop, commands.loss_of_removing(machine), tuple(steps))
+    drop_finalizers = commands.drop_finalizers(poll, teardown.infrastructure)
+    yield Remedy(text, drop_finalizers, commands.loss_of_removing(machine), tuple(steps))
 
 
-def _out_of_etcd(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
+def _etcd_removal_step(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
     text = (
         f"check that the other etcd members are healthy and do not list {machine.node or machine.name}, and remove "
         "that member if they do"
@@ -66,26 +67,28 @@ def _out_of_etcd(poll: Poll, machine: Machine, peers: list[Machine]) -> Step:
     return Step(text)
 
 
-def _provider(poll: Poll, machine: Machine, teardown: Teardown) -> _Provider:
+def _provider_advice(poll: Poll, machine: Machine, teardown: Teardown) -> _ProviderAdvice:
     """Return the provider's own commands if the providerID names the host's object, and general advice otherwise."""
     kind = teardown.infrastructure.kind
     scheme, _, path = teardown.provider_id.partition("://")
     if kind == "MetalMachine" and scheme == "sidero" and path:
-        return _sidero(teardown, server=path)
+        return _sidero_advice(teardown, server=path)
     if kind == "Metal3Machine" and scheme == "metal3" and path.count("/") == 2:
         namespace, host_name, _ = path.split("/")
-        return _metal3(namespace, host_name)
+        return _metal3_advice(namespace, host_name)
+
     describe = commands.kubectl(poll, f"describe {commands.resource(teardown.infrastructure)}")
     retire = (
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
         "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
     )
-    return _Provider(
-        inspection(f"repair what keeps the provider from releasing the host of {machine.name}", describe), Step(retire)
+    return _ProviderAdvice(
+        investigate=inspection(f"repair what keeps the provider from releasing the host of {machine.name}", describe),
+        retire=Step(retire),
     )
 
 
-def _sidero(teardown: Teardown, server: str) -> _Provider:
+def _sidero_advice(teardown: Teardown, server: str) -> _ProviderAdvice:
     """Return the advice for a host of Sidero Metal.
 
     Sidero Metal releases a MetalMachine once its ServerBinding is gone, and wipes the Server afterwards.
@@ -95,13 +98,13 @@ def _sidero(teardown: Teardown, server: str) -> _Provider:
     check = f"check Sidero's caps-controller-manager, which needs no host to release {teardown.infrastructure}"
     retire = "withdraw its Server, also in git, so that Sidero neither allocates it nor powers it on"
     patch = shlex.quote('{"spec":{"accepted":false}}')
-    return _Provider(
-        inspection(check, commands.PROVIDERS),
-        Step(retire, f"kubectl patch server.metal.sidero.dev {shlex.quote(server)} --type merge -p {patch}"),
+    return _ProviderAdvice(
+        investigate=inspection(check, commands.PROVIDERS),
+        retire=Step(retire, f"kubectl patch server.metal.sidero.dev {shlex.quote(server)} --type merge -p {patch}"),
     )
 
 
-def _metal3(namespace: str, name: str) -> _Provider:
+def _metal3_advice(namespace: str, name: str) -> _ProviderAdvice:
     """Return the advice for a host of Metal3.
 
     Metal3 releases a Metal3Machine once its BareMetalHost is deprovisioned, and retries that without end.
@@ -113,7 +116,7 @@ def _metal3(namespace: str, name: str) -> _Provider:
     host = f"baremetalhost.metal3.io {shlex.quote(name)}"
     retire = "pause its BareMetalHost and remove its owner, so that it is not allocated, deprovisioned or deleted"
     patch = shlex.quote('{"metadata":{"annotations":{"baremetalhost.metal3.io/paused":"lost"},"ownerReferences":null}}')
-    return _Provider(
-        inspection(f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"),
-        Step(retire, f"{kubectl} patch {host} --type merge -p {patch}"),
+    return _ProviderAdvice(
+        investigate=inspection(f"repair the BMC or the cleaning of BareMetalHost {name}", f"{kubectl} describe {host}"),
+        retire=Step(retire, f"{kubectl} patch {host} --type merge -p {patch}"),
     )

@@ -40,18 +40,19 @@ def repairs(poll: Poll) -> Iterator[Finding]:
 def manual_repairs(poll: Poll) -> Iterator[Finding]:
     """Yield instructions for the unavailable machines that stay until an operator marks or deletes them."""
     for turn in plan(poll):
-        yield from _repairs_in(poll, turn)
+        yield from _pool_repair_findings(poll, turn)
     for machine in passed_over(poll):
-        when = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
-        yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", when)
+        condition = f"if a retry does not remove {machine.name}{_last_copy_note(poll)}"
+        yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
 
 
-def _repairs_in(poll: Poll, turn: Turn) -> Iterator[Finding]:
+def _pool_repair_findings(poll: Poll, turn: Turn) -> Iterator[Finding]:
+    """Yield advice for each failed machine of one pool that its controller will not remove unaided."""
     pool = turn.pool
-    going: set[str] = set()
+    next_to_go_uids: set[str] = set()
     for removal in turn.removals:
         if removal.free:
-            going.update(machine.uid for machine in removal.machines)
+            next_to_go_uids.update(machine.uid for machine in removal.machines)
 
     machines = living(poll.snapshot.machines_in(pool))
     for machine in machines:
@@ -59,11 +60,12 @@ def _repairs_in(poll: Poll, turn: Turn) -> Iterator[Finding]:
             continue  # the controller has no reason to remove it, even with a mark
         if not _needs_help(poll, pool, machine):
             continue
+
         if _stops_the_provider(pool, machine):
             cause = "is down and etcd is not healthy" if machine.node else "has not joined"
-            when = f"if {machine.name} does not recover"
-            yield _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", when)
-        elif machine.uid not in going and not _goes_before_healthy_peers(poll, pool, machine):
+            condition = f"if {machine.name} does not recover"
+            yield _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
+        elif machine.uid not in next_to_go_uids and not _goes_before_healthy_peers(poll, pool, machine):
             yield _advise_marking(poll, pool, machine)
 
 
@@ -104,19 +106,23 @@ def with_same_owner(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
 
 
 def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
+    """Return the advice to move the `delete-machine` annotation from any healthy sibling to this failed machine."""
     steps = []
     for peer in with_same_owner(poll, pool, machine):
         if peer.goes_first and is_available(peer):
             steps.append(commands.unmark(poll, peer.name))
     if not machine.goes_first or not steps:  # the remedy needs at least one command
         steps.append(commands.mark(poll, machine.name))
+
     mark = several(f"if {machine.name} does not recover, make it go first", steps)
     text = "is unavailable, but the controller may remove a healthy machine first"
     return Finding("delete-machine", text, f"Machine {machine.name}", remedies=(mark,))
 
 
-def _advise_deleting(poll: Poll, machine: Machine, cause: str, when: str) -> Finding:
-    return Finding("manual-delete", cause, f"Machine {machine.name}", remedies=(manual_delete(poll, machine, when),))
+def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -> Finding:
+    return Finding(
+        "manual-delete", cause, f"Machine {machine.name}", remedies=(manual_delete(poll, machine, condition),)
+    )
 
 
 def _last_copy_note(poll: Poll) -> str:
@@ -129,26 +135,28 @@ def _last_copy_note(poll: Poll) -> str:
     return f" (its disks may hold the last copy, because {few(reasons)})" if reasons else ""
 
 
-def manual_delete(poll: Poll, machine: Machine, when: str) -> Remedy:
+def manual_delete(poll: Poll, machine: Machine, condition: str) -> Remedy:
     """Return the steps that delete a control-plane Machine. They keep quorum only if the operator heeds the checks.
 
-    `when` is the condition with which the instruction begins, such as "if cp-1 does not recover".
+    `condition` is the condition with which the instruction begins, such as "if cp-1 does not recover".
     """
     peers = [peer for peer in living(poll.snapshot.machines_of(Scope.CONTROL_PLANE)) if peer is not machine]
-    # talosctl cannot reach the other peers, but `etcd members` lists them too.
+    # talosctl can reach only the peers that have joined. The output of `etcd members` still lists every member.
     joined = [peer for peer in peers if peer.addresses or peer.node]
     if not joined:
         reason = f"{machine.name} is the only control-plane machine"
         if peers:
             reason += " that has joined"
         return safe(f"{reason}, so do not delete it: etcd's data would go with it")
+
     health = "that all other members are healthy and have one leader"
     majority = "check that they are a majority of the members"
     if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE)):
         etcd = commands.talosctl(joined, "etcd")
-        checks = (Step(f"{when}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))
+        checks = (Step(f"{condition}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))
     else:
-        checks = (Step(f"{when}, check with etcdctl {health}"), Step(majority))
+        checks = (Step(f"{condition}, check with etcdctl {health}"), Step(majority))
+
     text = f"delete {machine.name} only if both are true, which skips all checks"
     return Remedy(text, commands.kubectl(poll, f"delete {MACHINES} {machine.name}"), Risk.QUORUM, checks)
 

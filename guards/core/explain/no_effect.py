@@ -22,11 +22,11 @@ from guards.shared.text import did_you_mean
 def unused_machine_names(poll: Poll) -> Iterator[Finding]:
     """Yield why a named machine stays, for a repair run or for a run that has nothing to roll out."""
     for name in poll.parameters.repair_machines:
-        if reason := _why_it_stays(poll, name):
+        if reason := _why_not_replaced(poll, name):
             yield Finding("no-effect", f"naming {name} has no effect: {reason}")
 
 
-def _why_it_stays(poll: Poll, name: str) -> str:
+def _why_not_replaced(poll: Poll, name: str) -> str:
     """Return why the run does not replace the named machine. Empty if it may."""
     if not poll.parameters.enforce:
         return "a run in watch mode replaces no machine"
@@ -35,6 +35,7 @@ def _why_it_stays(poll: Poll, name: str) -> str:
         return "no gated pool of this Cluster has such a Machine"
     if not poll.parameters.covers(machine.scope):
         return "it is not in this run's scope"
+
     if poll.parameters.repair:
         if machine.uid in damage(poll):
             return ""
@@ -49,8 +50,9 @@ def unknown_pools(poll: Poll) -> Iterator[Finding]:
     parameters = poll.parameters
     if not parameters.enforce:
         return
+
     # The empty key stands for all pools, and the snapshot omits the exempt ones.
-    known = {"", Scope.CONTROL_PLANE, *map(key_of, poll.snapshot.pools), *parameters.exempt}
+    known_keys = {"", Scope.CONTROL_PLANE, *map(key_of, poll.snapshot.pools), *parameters.exempt}
     keys_by_effect = {
         "its place in the worker order has no effect": [
             pool_key(Scope.WORKERS, name) for name in parameters.worker_order
@@ -58,30 +60,39 @@ def unknown_pools(poll: Poll) -> Iterator[Finding]:
         "its soak time and approval have no effect": list(parse_canary(parameters.canary)),
         "its checks apply to all pools": [check.pool for check in decode(parameters.checks)],
     }
-    workers = [pool.name for pool in poll.snapshot.pools_of(Scope.WORKERS)]
+
+    worker_pool_names = [pool.name for pool in poll.snapshot.pools_of(Scope.WORKERS)]
     for effect, keys in keys_by_effect.items():
-        for name in map(pool_name, sorted(set(keys) - known)):
-            hint = did_you_mean(name, workers)
+        for name in map(pool_name, sorted(set(keys) - known_keys)):
+            hint = did_you_mean(name, worker_pool_names)
             yield Finding("no-effect", f"MachineDeployment {name} does not exist, so {effect}{hint}")
 
 
 def unused_waivers(poll: Poll) -> Iterator[Finding]:
-    """Yield the waivers whose name matches none of the results of their rule, as far as this poll has those."""
+    """Yield a finding for each waiver `RULE/NAME` whose name matches no result of that rule.
+
+    Rules that were not evaluated at this poll are skipped.
+    """
     if not poll.parameters.waive or not pools_to_replace(poll.snapshot):
         return
+
     results = outcomes(poll)
-    evaluated = {result.rule for result in results}
+    evaluated_rules = {result.rule for result in results}
     for probe in poll.snapshot.probed.outcomes:
-        evaluated.update(RULES_OF[probe])
+        evaluated_rules.update(RULES_OF[probe])
+
     for waiver in poll.parameters.waive:
         rule, _, name = waiver.partition("/")
         if not name:
             continue  # it waives the whole rule
-        if rule not in evaluated:
+        if rule not in evaluated_rules:
             continue
+
         names = [result.name for result in results if result.rule == rule]
         hint = did_you_mean(name, names)
+        # A wildcard may match nothing for now, because it covers temporary objects, such as the PodDisruptionBudgets of
+        # a storage system.
         if "*" in name and not hint:
-            continue  # a pattern is for objects that come and go, such as the budgets of a `storage` entry
+            continue
         if not any(is_waived([waiver], rule, failing) for failing in names):
             yield Finding("no-effect", f"the waiver {waiver} matches no unmet precondition now{hint}")

@@ -35,16 +35,19 @@ def is_over_budget(poll: Poll, *scopes: Scope) -> bool:
 
 def _exceeds_budget(poll: Poll, *scopes: Scope) -> bool:
     """Return whether these scopes together use more than one budget allows."""
-    used = sum(_down_or_missing(poll, pool) for pool in poll.snapshot.pools if pool.scope in scopes)
+    used = sum(_count_down_or_missing(poll, pool) for pool in poll.snapshot.pools if pool.scope in scopes)
     return used > budget_of(poll, *scopes)
 
 
-def _down_or_missing(poll: Poll, pool: Pool) -> int:
+def _count_down_or_missing(poll: Poll, pool: Pool) -> int:
+    """Return how much of the budget the pool uses: its machines that are down, plus those that it has lost."""
     machines = poll.snapshot.machines_in(pool)
     down = [machine for machine in machines if not is_available(machine) and not is_hidden(machine)]
+
     # A surplus machine that never had a Node has taken nothing from the pool.
     surplus = max(0, len(machines) - pool.replicas)
     spare = min(surplus, sum(never_had_a_node(machine) for machine in down))
+
     unfilled = max(0, pool.replicas - len(machines))
     missing = min(unfilled, unavailable(poll, pool))
     return len(down) - spare + missing
@@ -54,6 +57,7 @@ def next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.unsupported_control_plane else Scope.ALL
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
+
     workflow = replace(poll.run_state.workflow, is_stopping=False)
     run_state = replace(poll.run_state, workflow=workflow, pinned={}, restored="", damage=None, observes=True, waits=())
     return Poll(poll.snapshot, run_state, poll.parameters.model_copy(update=defaults | parameters))
@@ -75,7 +79,8 @@ def is_starting(poll: Poll, machine: Machine) -> bool:
 def may_come_up(poll: Poll, machine: Machine) -> bool:
     """Return whether the machine is starting, or is a new one that no run has seen Ready.
 
-    The gate assumes that a Node was Ready while no pod polled. That is no reason to advise giving the machine up.
+    If no run was watching for a while, the gate cautiously assumes that the new machine was Ready and received data, so
+    `is_starting` can be False. The machine may well still be booting, so it is too early to advise giving it up.
     """
     if is_starting(poll, machine):
         return True
@@ -107,6 +112,7 @@ def gets_a_permit(poll: Poll, pool: Pool, machines: set[str]) -> bool:
 
 
 def _has_lasting_hold(poll: Poll, pool: Pool, removal: Removal) -> bool:
+    """Return whether the removal is held by a rule that waiting will not satisfy."""
     rules = {hold.rule for hold in all_holds(poll, pool, removal) if not traits(hold.rule).is_transient}
     if rules == {"replacement"}:  # an open replacement is expected to close once its successor is available
         return not _are_successors_available(poll)
@@ -134,15 +140,16 @@ def control_plane_run(poll: Poll) -> Iterator[Remedy]:
     """Yield a run of the control plane alone, if only the workers are over their budget and it would get a permit."""
     if is_over_budget(poll, Scope.CONTROL_PLANE):
         return
-    run = next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
+    run_poll = next_run(poll, scope=Scope.CONTROL_PLANE, budget_scope=BudgetScope.SCOPE)
     for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE):
-        if unavailable(run, pool):
+        if unavailable(run_poll, pool):
             continue
-        if not gets_a_permit(run, pool, {machine.name for machine in run.snapshot.machines_in(pool)}):
+        if not gets_a_permit(run_poll, pool, {machine.name for machine in run_poll.snapshot.machines_in(pool)}):
             continue
+
         text = "roll out only the control plane"
         if poll.parameters.budget_scope is BudgetScope.CLUSTER:  # the workers have used up the shared budget
-            command = commands.submit(run, "--budget-scope scope", acknowledge=True)
+            command = commands.submit(run_poll, "--budget-scope scope", acknowledge=True)
             yield new_run(command, text=f"{text}, with a budget of its own", loss=Risk.SAFEGUARDS)
         else:
-            yield new_run(commands.submit(run, acknowledge=True), text=text)
+            yield new_run(commands.submit(run_poll, acknowledge=True), text=text)

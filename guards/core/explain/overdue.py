@@ -21,18 +21,20 @@ from guards.shared.rules import traits
 
 def remedies_of(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return how to remove the cause of the wait, followed by how to skip it."""
-    attached = [remedy for remedy in wait.remedies if remedy.purpose is not Purpose.EXPLAIN]
-    refers_to_explain = len(attached) < len(wait.remedies)
+    own_remedies = [remedy for remedy in wait.remedies if remedy.purpose is not Purpose.EXPLAIN]
+    refers_to_explain = len(own_remedies) < len(wait.remedies)
     retries = retry_runs(poll, _holding_records(poll, wait), active=True)
-    remedies = [*_fixing_the_cause(poll, wait), *retries, *attached]
+    remedies = [*_cause_remedies(poll, wait), *retries, *own_remedies]
+
     # A wait that tells the operator to see `explain` must get a further remedy here: a retry if one is possible, and
     # otherwise a way to skip the wait.
-    if not attached or (refers_to_explain and not retries):
-        remedies += _skipping(poll, wait)
+    if not own_remedies or (refers_to_explain and not retries):
+        remedies += _skip_remedies(poll, wait)
     return by_loss(remedies)
 
 
-def _fixing_the_cause(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
+    """Return the advice that addresses the wait's cause: undo the hooks that are suspected, or else the rule's own."""
     if undo := undo_hooks(poll, wait):
         return undo
     advice = traits(wait.rule).advice
@@ -51,32 +53,34 @@ def _holding_records(poll: Poll, wait: Wait) -> list[Replacement]:
 
 
 def undo_hooks(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
-    """Return the advice for a check that has failed since before hooks ran, or nothing for any other wait."""
+    """Return the advice for a check that began to fail when `beforeMachine` hooks ran. Empty for any other wait."""
     if wait.rule != "check":
         return ()
     hooks = poll.run_state.blamed.get(subject_of(wait))
     if not hooks:
         return ()
+
     undo = Step(f"if the hooks {hooks} make the check fail, waiting does not help: undo their work")
     change = "change the hooks or the check to keep that from recurring, export and apply, and stop and submit again"
     return safe(change, "", undo), safe("if they are not the cause, repair what the check reports")
 
 
-def _skipping(poll: Poll, wait: Wait) -> Iterator[Remedy]:
+def _skip_remedies(poll: Poll, wait: Wait) -> Iterator[Remedy]:
     """Yield the remedies that end the wait although its cause remains."""
-    started = [record for record in open_replacements(poll) if record.departed_at]
-    for record in started:
-        # A wait that precedes no removal is one for a replacement to close.
+    started_records = [record for record in open_replacements(poll) if record.departed_at]
+    for record in started_records:
+        # `wait.before` names the removal that the wait delays. If it is empty, the wait delays the end of a
+        # replacement.
         if not wait.before and pool_reference(poll, record) == wait.pool:
             yield from closing(poll, record)
         elif wait.rule == "hook" and is_due(poll, record):
             yield from skipping_pending_hooks(poll, record)
 
-    if going := _held_machines(poll, wait):
+    if held_machines := _held_machines(poll, wait):
         text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.before}"
-        for record in started[:2]:
+        for record in started_records[:2]:
             text += f", and {record.closing_discards}"
-        yield from unless_last_copy(poll, going, commands.overriding(poll, going[0], text))
+        yield from unless_last_copy(poll, held_machines, commands.overriding(poll, held_machines[0], text))
 
 
 def _held_machines(poll: Poll, wait: Wait) -> tuple[Machine, ...]:

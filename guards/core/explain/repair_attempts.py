@@ -25,12 +25,24 @@ class Attempt:
 
     pool: Pool
     targets: tuple[Machine, ...] = ()
+    """The failed machines that the run is to remove."""
     scales_by: int = 0
-    """The change of `replicas`. A scale-down is undone if Cluster API would remove several machines in one write."""
+    """The number that the operator adds to the pool's `replicas`.
+
+    -1 makes Cluster API remove a machine. A positive number undoes a pending scale-down, in which Cluster API would
+    remove several machines at once.
+    """
     outdates: bool = False
-    """Whether a commit first makes every machine outdated, since one that is up to date and down blocks the others."""
+    """Whether the operator first changes the template, so that every machine is outdated.
+
+    This helps if an up-to-date machine is down, because Cluster API then replaces no other machine of the pool.
+    """
     closes: tuple[Replacement, ...] = ()
-    """The replacements whose failed successors would have to go first, while Cluster API asks for an older machine."""
+    """The open replacements that the operator closes first.
+
+    While such a replacement is open, the gate wants its failed successor removed first, but Cluster API asks for an
+    older machine.
+    """
     marks: bool = False
     """Whether the targets, and no other machines of the pool, first get the `delete-machine` annotation."""
 
@@ -45,18 +57,19 @@ class Attempt:
 
 def prepared(poll: Poll, attempt: Attempt) -> tuple[Poll, Pool]:
     """Return the poll and the pool as they would be after the attempt's steps."""
-    pool = _prepared_pool(attempt)
+    pool = _simulate_pool(attempt)
     pools = tuple(pool if other.uid == pool.uid else other for other in poll.snapshot.pools)
-    snapshot = replace(poll.snapshot, pools=pools, machines=_prepared_machines(poll.snapshot, attempt))
+    snapshot = replace(poll.snapshot, pools=pools, machines=_simulate_machines(poll.snapshot, attempt))
     poll = replace(poll, snapshot=snapshot)
 
-    # The records show which machines have missed a wipe, so the names are chosen before any record is closed.
+    # The run must name each target that may hold a last copy. The open records are the evidence for that, so choose the
+    # names before closing any record.
     named = tuple(target.name for target in attempt.targets if why_named(poll, target))
     parameters = poll.parameters.model_copy(update={"repair_machines": named})
     return replace(poll, snapshot=_without_records(snapshot, attempt.closes), parameters=parameters), pool
 
 
-def _prepared_pool(attempt: Attempt) -> Pool:
+def _simulate_pool(attempt: Attempt) -> Pool:
     pool = replace(attempt.pool, replicas=attempt.pool.replicas + attempt.scales_by)
     if attempt.marks:
         target_names = attempt.target_names
@@ -69,16 +82,16 @@ def _prepared_pool(attempt: Attempt) -> Pool:
     return pool
 
 
-def _prepared_machines(snapshot: Snapshot, attempt: Attempt) -> tuple[Machine, ...]:
+def _simulate_machines(snapshot: Snapshot, attempt: Attempt) -> tuple[Machine, ...]:
     target_names = attempt.target_names
-    in_the_pool = {}
+    pool_machines_by_uid = {}
     for machine in snapshot.machines_in(attempt.pool):
         if attempt.marks:
             machine = replace(machine, goes_first=machine.name in target_names)
         if attempt.outdates:
             machine = replace(machine, outdated=("a new template",))
-        in_the_pool[machine.uid] = machine
-    return tuple(in_the_pool.get(machine.uid, machine) for machine in snapshot.machines)
+        pool_machines_by_uid[machine.uid] = machine
+    return tuple(pool_machines_by_uid.get(machine.uid, machine) for machine in snapshot.machines)
 
 
 def _without_records(snapshot: Snapshot, closed: tuple[Replacement, ...]) -> Snapshot:

@@ -2,8 +2,8 @@
 
 For example: "if the data of w-1 exists elsewhere, make w-1 go first", and then "start a repair run to replace w-1".
 
-The "targets" are the machines that the run is to remove. `named` lists the targets that may hold a last copy, and that
-the command must therefore name with `--machine`.
+The "targets" are the machines that the run is to remove. `named_machines` lists the targets that may hold a last copy,
+and that the command must therefore name with `--machine`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -26,21 +26,25 @@ from guards.shared.remedies import Remedy, Risk, Step, new_run
 
 def offer(poll: Poll, attempt: Attempt) -> Remedy:
     """Return the remedy that carries out the attempt."""
-    run, scaled_pool = prepared(poll, attempt)
-    named = run.parameters.repair_machines
-    goal = _goal(poll, attempt, named, shrinks=surplus_of(poll, scaled_pool) > 0)
-    submit = Step(f"start a repair run to {goal}", commands.submit_named(run))
-    first_instruction, *later_instructions = [*_instructions_before_the_run(poll, attempt, named), [submit]]
+    run_poll, scaled_pool = prepared(poll, attempt)
+    named_machines = run_poll.parameters.repair_machines
+    goal = _describe_goal(poll, attempt, named_machines, shrinks=surplus_of(poll, scaled_pool) > 0)
+    submit = Step(f"start a repair run to {goal}", commands.submit_named(run_poll))
+    first_instruction, *later_instructions = [*_instructions_before_the_run(poll, attempt, named_machines), [submit]]
 
-    condition = _condition(poll, attempt, named)
+    # The condition, such as "if the data of w-1 exists elsewhere, ", is put in front of the first instruction.
+    condition = _describe_condition(poll, attempt, named_machines)
     steps = [replace(step, text=condition + step.text) for step in first_instruction]
     for instruction in later_instructions:
         steps += instruction
-    *before, last = steps
-    return new_run(last.command, *before, text=last.text, loss=_risk(poll, attempt, named))
+
+    *earlier_steps, submit_step = steps
+    return new_run(
+        submit_step.command, *earlier_steps, text=submit_step.text, loss=_assess_risk(poll, attempt, named_machines)
+    )
 
 
-def _instructions_before_the_run(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Iterator[list[Step]]:
+def _instructions_before_the_run(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Iterator[list[Step]]:
     """Yield the instructions that precede the run. The steps of one instruction share their text."""
     pool = attempt.pool
     if attempt.marks and (marks := list(_marking_commands(poll, attempt))):
@@ -50,7 +54,7 @@ def _instructions_before_the_run(poll: Poll, attempt: Attempt, named: Sequence[s
         yield [Step(f"{commit}, so that all its machines are outdated")]
     if attempt.scales_by:
         replicas = pool.replicas + attempt.scales_by
-        yield [Step(f"set replicas of {pool} to {replicas} in git{_scaling_note(poll, attempt, named)}")]
+        yield [Step(f"set replicas of {pool} to {replicas} in git{_scaling_note(poll, attempt, named_machines)}")]
     for record in attempt.closes:
         yield [Step(commands.how_to_close(record), commands.close(poll, record))]
 
@@ -65,19 +69,20 @@ def _marking_commands(poll: Poll, attempt: Attempt) -> Iterator[str]:
             yield commands.unmark(poll, machine.name)
 
 
-def _scaling_note(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
+def _scaling_note(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> str:
     """Return the reason for the change of replicas, or a warning about it, as the end of a sentence."""
     if not attempt.scales_down:
         return " for now, so that Cluster API removes only one machine"
+
     also_down = [machine for machine in down_with_data(poll) if machine not in attempt.targets]
-    if named and also_down and not holds_scale_down(poll.snapshot, attempt.pool):
+    if named_machines and also_down and not holds_scale_down(poll.snapshot, attempt.pool):
         return f", which may need no permit, and then only your checks protect a last copy on {names(also_down)}"
     if is_reusable(poll, attempt.targets[0]):
         return f", so that Cluster API removes a machine, and back to {attempt.pool.replicas} after the repair"
     return ""
 
 
-def _goal(poll: Poll, attempt: Attempt, named: Sequence[str], *, shrinks: bool) -> str:
+def _describe_goal(poll: Poll, attempt: Attempt, named_machines: Sequence[str], *, shrinks: bool) -> str:
     """Return what the run does to the targets. `shrinks` means that a removed machine gets no successor."""
     targets = attempt.targets
     if not shrinks:
@@ -87,7 +92,7 @@ def _goal(poll: Poll, attempt: Attempt, named: Sequence[str], *, shrinks: bool) 
     else:
         goal = f"remove {names(targets)}"
 
-    if not named and is_empty(poll, targets[0]):
+    if not named_machines and is_empty(poll, targets[0]):
         return f"{goal}, which never held data"
     if not shrinks and any(target.kubelet_silent for target in targets):  # the host itself may be dead
         hosts = "their hosts" if len(targets) > 1 else "its host"
@@ -95,34 +100,36 @@ def _goal(poll: Poll, attempt: Attempt, named: Sequence[str], *, shrinks: bool) 
     return goal
 
 
-def _condition(poll: Poll, attempt: Attempt, named: Sequence[str]) -> str:
+def _describe_condition(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> str:
     """Return what the operator must know to be true, as the start of a sentence."""
     target = attempt.targets[0]
     conditions = []
-    lost = _whose_host_is_given_up(poll, attempt, named)
-    if lost:
-        conditions.append(f"the host of {lost.name} is lost")
-    if named and lost is target:
+    lost_machine = _machine_with_lost_host(poll, attempt, named_machines)
+    if lost_machine:
+        conditions.append(f"the host of {lost_machine.name} is lost")
+    if named_machines and lost_machine is target:
         conditions.append("its data exists elsewhere")
-    elif named:
-        conditions.append(f"the data of {', '.join(named)} exists elsewhere")
+    elif named_machines:
+        conditions.append(f"the data of {', '.join(named_machines)} exists elsewhere")
+
     if checks_of(poll, [key_of(attempt.pool)]) and not is_empty(poll, target):
         conditions.append("the checks pass")
     return f"if {' and '.join(conditions)}, " if conditions else ""
 
 
-def _whose_host_is_given_up(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Machine | None:
+def _machine_with_lost_host(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Machine | None:
     """Return the machine whose host the pool does without from now on. None if the pool keeps its size."""
     target = attempt.targets[0]
     if not attempt.scales_down or is_reusable(poll, target):
         return None
-    if named and (hostless := lacking_a_host(poll, attempt.pool)):
+    if named_machines and (hostless := lacking_a_host(poll, attempt.pool)):
         return hostless[0]  # it can take the host that the target frees
     return target
 
 
-def _risk(poll: Poll, attempt: Attempt, named: Sequence[str]) -> Risk:
-    if named:  # a machine must be named only if it may have the last copy
+def _assess_risk(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Risk:
+    """Return the worst that the operator can lose by following the attempt."""
+    if named_machines:  # a machine must be named only if it may have the last copy
         return Risk.DATA
     if any(frees_the_next_machine(poll, record) for record in attempt.closes):
         return Risk.DATA

@@ -3,11 +3,11 @@
 An `Attempt` is a repair run together with the steps that the operator takes before it. In each pool, the search starts
 with the least effort and stops at the first level that works:
 
-1. `_with_commits` tries no commit, then a new template, then undoing a pending scale-down.
-2. For each of those, `_with_targets` chooses the failed machines to remove, with or without a scale-down.
+1. `_commit_variants` tries no commit, then a new template, then undoing a pending scale-down.
+2. For each of those, `_target_variants` chooses the failed machines to remove, with or without a scale-down.
 3. `_attempts_with_a_permit` simulates each attempt, first without and then with `delete-machine` annotations.
 
-`named` lists the machines that the operator has already named with `--machine`. They are preferred as targets.
+`named_machines` lists the machines that the operator has already named with `--machine`. They are preferred as targets.
 """
 
 from collections.abc import Iterator, Sequence
@@ -34,15 +34,18 @@ _Targets = tuple[Machine, ...]
 
 
 def repair_runs(poll: Poll) -> Iterator[Remedy]:
-    """Yield the repair runs that would get a permit. One that closes a replacement is offered only if no other is."""
-    run = next_run(poll, repair=True, repair_after=DOWN_AFTER)
-    named = poll.parameters.repair_machines
-    failed = _failed_replacements(run)
-    attempts = _search(run, named, closes=())
-    if not attempts and failed:
-        attempts = _search(run, named, closes=failed)
+    """Yield a remedy for each repair run that would get a permit.
+
+    Closing a replacement discards its safeguards, so that is tried only if no repair run works without it.
+    """
+    run_poll = next_run(poll, repair=True, repair_after=DOWN_AFTER)
+    named_machines = poll.parameters.repair_machines
+    failed_records = _failed_replacements(run_poll)
+    attempts = _search_pools(run_poll, named_machines, closes=())
+    if not attempts and failed_records:
+        attempts = _search_pools(run_poll, named_machines, closes=failed_records)
     for attempt in attempts:
-        yield offer(run, attempt)
+        yield offer(run_poll, attempt)
 
 
 def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
@@ -54,27 +57,27 @@ def _failed_replacements(poll: Poll) -> tuple[Replacement, ...]:
     return tuple(record for record in closable if record.successor in down)
 
 
-def _search(poll: Poll, named: Sequence[str], closes: tuple[Replacement, ...]) -> list[Attempt]:
+def _search_pools(poll: Poll, named_machines: Sequence[str], closes: tuple[Replacement, ...]) -> list[Attempt]:
     """Return the first attempts that work once the replacements in `closes` are closed, in the order of the pools."""
     attempts: list[Attempt] = []
     for pool in pools_in_order(poll):
-        attempts += _search_pool(poll, Attempt(pool, closes=closes), named)
+        attempts += _search_pool(poll, Attempt(pool, closes=closes), named_machines)
         if len(attempts) >= MOST_OFFERS:
             break
     return attempts[:MOST_OFFERS]
 
 
-def _search_pool(poll: Poll, base: Attempt, named: Sequence[str]) -> list[Attempt]:
+def _search_pool(poll: Poll, base: Attempt, named_machines: Sequence[str]) -> list[Attempt]:
     """Return the attempts that work in one pool with the least preparation."""
-    down = _repairable(poll, base.pool)
-    for variant in _with_commits(poll, base, down):
-        for candidates in _with_targets(poll, variant, down, named):
-            if working := _attempts_with_a_permit(poll, candidates):
-                return _without_needless_scaling(poll, working)
+    down = _repairable_machines(poll, base.pool)
+    for variant in _commit_variants(poll, base, down):
+        for candidates in _target_variants(poll, variant, down, named_machines):
+            if viable_attempts := _attempts_with_a_permit(poll, candidates):
+                return _without_needless_scaling(poll, viable_attempts)
     return []
 
 
-def _repairable(poll: Poll, pool: Pool) -> list[Machine]:
+def _repairable_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the machines that are down, and are neither leaving, starting nor under maintenance."""
     machines = []
     for machine in living(poll.snapshot.machines_in(pool)):
@@ -85,7 +88,7 @@ def _repairable(poll: Poll, pool: Pool) -> list[Machine]:
     return machines
 
 
-def _with_commits(poll: Poll, base: Attempt, down: list[Machine]) -> Iterator[Attempt]:
+def _commit_variants(poll: Poll, base: Attempt, down: list[Machine]) -> Iterator[Attempt]:
     """Yield `base`, and then the variants that need a commit: a new template, an undone scale-down, or both."""
     pool = base.pool
     is_rolling_out = any(machine_set.outdated and machine_set.replicas for machine_set in pool.sets)
@@ -100,53 +103,62 @@ def _with_commits(poll: Poll, base: Attempt, down: list[Machine]) -> Iterator[At
             yield replace(base, scales_by=surplus, outdates=True)
 
 
-def _with_targets(poll: Poll, base: Attempt, down: list[Machine], named: Sequence[str]) -> Iterator[list[Attempt]]:
+def _target_variants(
+    poll: Poll, base: Attempt, down: list[Machine], named_machines: Sequence[str]
+) -> Iterator[list[Attempt]]:
     """Yield `base` with each group of targets that is worth a try. A list is tried only if the one before it fails."""
     empty = tuple(machine for machine in down if is_empty(poll, machine))
     with_data = [machine for machine in down if machine not in empty]
     # The operator's choice comes first: the named machines, and then the marked ones.
-    with_data.sort(key=lambda machine: (machine.name not in named, not machine.goes_first))
+    with_data.sort(key=lambda machine: (machine.name not in named_machines, not machine.goes_first))
     lacks_a_host = bool(lacking_a_host(poll, base.pool))
 
     scale_downs = []
     if not base.scales_by and _may_shrink(poll, base.pool):
+        # A scale-down makes sense if a host seems dead, or if another machine is waiting for a free host.
         dispensable = [(machine,) for machine in with_data[:MOST_OFFERS] if machine.kubelet_silent or lacks_a_host]
-        scale_downs = _aimed_at(replace(base, scales_by=-1), empty, *dispensable)
+        scale_downs = _attempts_for_targets(replace(base, scales_by=-1), empty, *dispensable)
 
     if surplus_of(poll, base.pool) > base.scales_by:  # a scale-down is pending already
-        yield _aimed_at(base, empty, *_to_remove(with_data, named))
+        yield _attempts_for_targets(base, empty, *_scale_down_targets(with_data, named_machines))
         if lacks_a_host:
             yield scale_downs
     else:
         empty_and_outdated = tuple(machine for machine in empty if machine.outdated)
-        yield _aimed_at(base, empty_and_outdated, _to_replace(base, with_data, named)) + scale_downs
+        yield (
+            _attempts_for_targets(base, empty_and_outdated, _replacement_targets(base, with_data, named_machines))
+            + scale_downs
+        )
 
 
-def _aimed_at(base: Attempt, *groups: _Targets) -> list[Attempt]:
+def _attempts_for_targets(base: Attempt, *groups: _Targets) -> list[Attempt]:
     return [replace(base, targets=group) for group in groups if group]
 
 
-def _to_remove(with_data: list[Machine], named: Sequence[str]) -> list[_Targets]:
+def _scale_down_targets(with_data: list[Machine], named_machines: Sequence[str]) -> list[_Targets]:
     """Return the alternatives for a scale-down. It gives up a host, so the operator must choose which."""
-    chosen = tuple(machine for machine in with_data if machine.name in named)
+    chosen = tuple(machine for machine in with_data if machine.name in named_machines)
     if not chosen:
         chosen = tuple(machine for machine in with_data if machine.goes_first)
     alternatives = [(machine,) for machine in with_data[:MOST_OFFERS] if (machine,) != chosen]
     return [chosen, *alternatives]
 
 
-def _to_replace(base: Attempt, with_data: list[Machine], named: Sequence[str]) -> _Targets:
+def _replacement_targets(base: Attempt, with_data: list[Machine], named_machines: Sequence[str]) -> _Targets:
     """Return the machines with data that one run could replace, or the named ones among them if there are any."""
     replaceable = tuple(with_data)
     if base.pool.scope is not Scope.CONTROL_PLANE and not base.outdates:
         # Cluster API does not ask to replace a worker that is up to date.
         replaceable = tuple(machine for machine in with_data if machine.outdated)
-    chosen = tuple(machine for machine in replaceable if machine.name in named)
+    chosen = tuple(machine for machine in replaceable if machine.name in named_machines)
     return chosen or replaceable
 
 
 def _may_shrink(poll: Poll, pool: Pool) -> bool:
-    """Return whether the API server admits one replica less, and Cluster API would not use it without a permit."""
+    """Return whether the operator can safely lower the worker pool's `replicas` by one.
+
+    The API server must admit the change, and the resulting removal must need a permit.
+    """
     if pool.scope is not Scope.WORKERS or not pool.replicas:
         return False
     surplus = surplus_of(poll, pool)
@@ -160,14 +172,14 @@ def _may_shrink(poll: Poll, pool: Pool) -> bool:
 
 def _attempts_with_a_permit(poll: Poll, candidates: list[Attempt]) -> list[Attempt]:
     """Return the candidates that would get a permit, with marks on their targets only where they need them."""
-    working = []
+    viable_attempts = []
     for candidate in candidates:
         for attempt in (candidate, replace(candidate, marks=True)):
-            run, pool = prepared(poll, attempt)
-            if gets_a_permit(run, pool, attempt.target_names):
-                working.append(attempt)
+            run_poll, pool = prepared(poll, attempt)
+            if gets_a_permit(run_poll, pool, attempt.target_names):
+                viable_attempts.append(attempt)
                 break
-    return working
+    return viable_attempts
 
 
 def _without_needless_scaling(poll: Poll, attempts: list[Attempt]) -> list[Attempt]:

@@ -11,6 +11,7 @@ So the operator must first make it request the successor's removal, with as many
 
 from collections.abc import Iterable
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.core.explain.other_runs import next_run, stop_active_run, was_seen_ready
 from guards.core.gate import commands
@@ -56,14 +57,15 @@ def retry_runs(poll: Poll, records: Iterable[Replacement], *, active: bool = Fal
             continue  # the successor holds no data, so it goes without being named
         if not record.gone_at or successor.maintenance_marks:
             continue
+
         if any(what_else_is_missing(poll, successor)):
-            remedies += _creating_missing_workers(poll)
+            remedies += _missing_worker_remedies(poll)
         else:
-            remedies.append(_retry(poll, record, pool, successor, active=active))
+            remedies.append(_build_retry(poll, record, pool, successor, active=active))
     return tuple(dict.fromkeys(remedies))
 
 
-def _creating_missing_workers(poll: Poll) -> list[Remedy]:
+def _missing_worker_remedies(poll: Poll) -> list[Remedy]:
     """Return how to complete the first pool that waits for the control plane's upgrade, but could join before it."""
     for pool in poll.snapshot.pools:
         if blocked_replicas(poll, pool) and could_join_now(poll.snapshot, pool):
@@ -77,41 +79,44 @@ def after_a_commit(poll: Poll, ending: Finding) -> Finding:
     That is the case if the commit reverts a change whose successor makes a check fail. An ordinary run would wait for
     the same check, so only a retry can finish the revert.
     """
-    failing = []
+    failing_records = []
     for record in open_replacements(poll):
         if any(is_failing(wait) for wait in closing_waits_of(poll, record)):
-            failing.append(record)
-    if not failing:
+            failing_records.append(record)
+    if not failing_records:
         return replace(ending, key=NO_FAILING_CHECK)
-    retries = [retry for retry in retry_runs(poll, failing) if retry.finishes_a_revert]
+    retries = [retry for retry in retry_runs(poll, failing_records) if retry.finishes_a_revert]
     return replace(ending, remedies=(*retries, *ending.remedies))
 
 
-def _retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
+def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine, *, active: bool) -> Remedy:
     """Return the steps that make Cluster API ask for the successor, followed by the run that names it."""
-    commits, takes_down = _needed_commit(poll, pool, successor)
+    commits, needs_shutdown = _find_prerequisites(poll, pool, successor)
     commits += _other_commits(poll, pool, successor)
     steps = []
     if commits:
         steps.append(Step(f"{' and '.join(commits)}, and wait until that is applied"))
     if waits_for_control_plane(poll.snapshot, pool) and could_join_now(poll.snapshot, pool):
-        # A revert would downgrade the members that have the new version already.
+        # Let the worker be created during the control plane's upgrade. Reverting that upgrade instead would downgrade
+        # the members that already have the new version.
         steps += commands.creating_during_the_upgrade(poll, pool).steps
+
     steps += _marking_steps(poll, record, pool, successor)
-    if takes_down:
+    if needs_shutdown:
         delay = format_duration(poll.parameters.repair_after)
         text = f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first"
         steps.append(Step(f"{text}; a run removes it after {delay}"))
+
     if active:
         steps.append(stop_active_run(poll))
     elif commits:
         steps.append(Step("stop the active run, if the commit has started one", commands.cli(poll, "stop")))
-    steps.append(_submit_step(poll, successor, defers=takes_down or not record.awaits_only_workloads))
+    steps.append(_submit_step(poll, successor, defers_checks=needs_shutdown or not record.awaits_only_workloads))
 
     retry = _as_remedy(poll, record, successor, steps)
-    if commits or takes_down:
+    if commits or needs_shutdown:
         return retry
-    if _is_reverted(poll, pool, successor) and _may_lead(poll, record, successor):
+    if _is_reverted(poll, pool, successor) and _is_best_first_remedy(poll, record, successor):
         return replace(retry, purpose=Purpose.FINISH)
     return retry
 
@@ -120,22 +125,23 @@ def _as_remedy(poll: Poll, record: Replacement, successor: Machine, steps: list[
     """Return the steps of a retry with what the operator must know to be true, and what it can lose."""
     condition = f"if the spec of {successor.name} is at fault"
     loss = Risk.SAFEGUARDS
-    if not _storage_proves_the_copies(poll, record):
+    if not _storage_verifies_copies(poll, record):
         condition += " and its data exists elsewhere"
         loss = Risk.DATA
+
     opening = replace(steps[0], text=f"{condition}, {steps[0].text}")
     *before, submit = [opening, *steps[1:]]
     return new_run(submit.command, *before, text=submit.text, loss=loss)
 
 
-def _submit_step(poll: Poll, successor: Machine, *, defers: bool) -> Step:
-    """Return the step that starts the retry. With `defers`, its text says that hooks and checks are postponed."""
+def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:
+    """Return the step that starts the retry. `defers_checks` adds a note that hooks and checks are postponed."""
     # With two failed successors, either can keep a check failing. So the command repeats this run's names.
     names = [record.successor for record in retried_records(poll)]
     if successor.name not in names:
         names.append(successor.name)
     text = f"start a run that replaces {successor.name}"
-    if defers:
+    if defers_checks:
         text += ", and defers the pending hooks and failing checks"
     return Step(text, commands.submit_named(next_run(poll, repair_machines=tuple(names))))
 
@@ -147,13 +153,14 @@ def _is_reverted(poll: Poll, pool: Pool, successor: Machine) -> bool:
             break
         if not machine_set.outdated:
             return True
+
     peers = [machine for machine in poll.snapshot.machines_in(pool) if machine is not successor]
     if not peers:
         return True  # nothing tells a revert from a correction here, and the retry finishes either
     return any(not peer.outdated and changed_at(peer) < changed_at(successor) for peer in peers)
 
 
-def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
+def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -> bool:
     """Return whether nothing is worth trying before the retry."""
     if gate_of(poll.snapshot).missing or poll.snapshot.cluster.hold is not None or poll.blocking_pauses:
         return False  # the run would be refused
@@ -167,18 +174,28 @@ def _may_lead(poll: Poll, record: Replacement, successor: Machine) -> bool:
     return was_seen_ready(poll, successor)
 
 
-def _needed_commit(poll: Poll, pool: Pool, successor: Machine) -> tuple[list[str], bool]:
+class _Prerequisites(NamedTuple):
+    """What the operator must do before Cluster API asks to remove the successor."""
+
+    commits: list[str]
+    needs_shutdown: bool
+
+
+def _find_prerequisites(poll: Poll, pool: Pool, successor: Machine) -> _Prerequisites:
     """Return the commit that the retry needs, if any, and whether the successor must also be taken down."""
-    any_fix = [] if successor.outdated else [f"revert or correct the last change to {pool}"]
-    older = _older_sets(pool, successor)
-    # After a correction, every older MachineSet is outdated.
-    another_goes_first = any(machine_set.outdated or not successor.outdated for machine_set in older)
+    commits = [] if successor.outdated else [f"revert or correct the last change to {pool}"]
+    older_sets = _older_sets(pool, successor)
+
+    # If the successor is still up to date, a commit that corrects its spec leaves every older MachineSet outdated.
+    another_goes_first = any(machine_set.outdated or not successor.outdated for machine_set in older_sets)
     if not another_goes_first or is_down(successor, poll):
-        return any_fix, False
-    if len(older) == 1 and _can_return_to(poll, pool, older[0]):
-        values = " and ".join(older[0].earlier_values) or "its earlier rollout.after"
-        return [f"revert {pool} to {values} in git"], False
-    return any_fix, True
+        return _Prerequisites(commits, needs_shutdown=False)
+
+    # An exact revert makes the older MachineSet current again, so that only the successor's is outdated.
+    if len(older_sets) == 1 and _can_return_to(poll, pool, older_sets[0]):
+        values = " and ".join(older_sets[0].earlier_values) or "its earlier rollout.after"
+        return _Prerequisites([f"revert {pool} to {values} in git"], needs_shutdown=False)
+    return _Prerequisites(commits, needs_shutdown=True)
 
 
 def _other_commits(poll: Poll, pool: Pool, successor: Machine) -> list[str]:
@@ -221,6 +238,7 @@ def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machi
     is_next = successor.outdated and by_priority(poll.snapshot, pool, machines)[0] is successor
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
+
     peers = [peer for peer in machines if peer is not successor and peer.machine_set == successor.machine_set]
     text = f"make {successor.name} go first"
     if record.in_place:  # the annotation survives the update, and the provider would then keep picking this machine
@@ -234,16 +252,19 @@ def _marking_steps(poll: Poll, record: Replacement, pool: Pool, successor: Machi
     return steps
 
 
-def _storage_proves_the_copies(poll: Poll, record: Replacement) -> bool:
-    """Return whether the rule `last-copy` guards all data that the deferred hooks and checks are about.
+def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
+    """Return whether the run itself verifies that the successor's data exists elsewhere.
 
-    An entry whose disks are kept expects them back, and so asks for no other copy.
+    It does if every hook and check that the retry defers belongs to a `storage` entry with wiped disks, because the
+    precondition `last-copy` covers those. An entry with kept disks expects the data to survive, and looks for no other
+    copy.
     """
     entries = [entry.name for entry in parse_storage(poll.parameters.storage) if entry.disks is Disks.WIPED]
     if not entries:
         return False
     if any(waiver.partition("/")[0] in PER_MACHINE_RULES for waiver in poll.parameters.waive):
         return False
+
     hooks = hooks_in(poll, record.pool, Phase.AFTER_MACHINE)
     checks = [check.name.partition("/")[0] for check in checks_of(poll, [record.pool])]
     return set(entries).issuperset((*hooks, *checks))

@@ -23,9 +23,13 @@ from guards.shared.remedies import Remedy, Risk
 
 def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
     """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
-    for stored in gate_of(poll.snapshot).records.replacements:
-        if stored.departed_at and stored.name == record.name and stored.departed == record.departed:
-            return stored
+    for stored_record in gate_of(poll.snapshot).records.replacements:
+        if (
+            stored_record.departed_at
+            and stored_record.name == record.name
+            and stored_record.departed == record.departed
+        ):
+            return stored_record
     return None
 
 
@@ -36,13 +40,15 @@ def closing(poll: Poll, record: Replacement) -> tuple[Remedy, ...]:
         return ()
     if not record.gone_at:
         return ()  # the old Machine uses the budget with or without a record
-    stored = as_stored(poll, record)
-    if stored is None:
+
+    stored_record = as_stored(poll, record)
+    if stored_record is None:
         return ()  # the record was inferred from the Machines, and every poll would infer it again
-    narrower = list(skipping_pending_hooks(poll, stored))
+
+    partial_skips = list(skipping_pending_hooks(poll, stored_record))
     if owes_workloads(poll, record) and record.available_at:
-        narrower.append(accepting_the_loss(poll, record))
-    return (*narrower, only_closing(poll, record))
+        partial_skips.append(accepting_the_loss(poll, record))
+    return (*partial_skips, only_closing(poll, record))
 
 
 def only_closing(poll: Poll, record: Replacement) -> Remedy:
@@ -56,18 +62,21 @@ def only_closing(poll: Poll, record: Replacement) -> Remedy:
     successor = successor_of(poll, record)
     if successor and successor.outdated:
         text += f", and rules out a retry of {successor.name}"
-    if record.pending:  # it discards more than `skipping_hooks`, so it must not ask for less
+    # Closing the record also drops its pending hooks, so the operator gets the same warning as for skipping them.
+    if record.pending:
         text = f"if its hooks are not needed or you have done their work, {text}"
+
     if at_risk := _possible_last_copies(poll, record):
         text += f", and can let a later run wipe {names(at_risk)} unnamed, which may hold the last copy of some data"
         return Remedy(text, command, Risk.DATA)
-    return _discarding(poll, record, text, command)
+    return _remedy_with_risk(poll, record, text, command)
 
 
 def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
     """Return the machines outside this replacement that are down and may hold data.
 
-    Those in `RunState.last_copies` are included: `explain` adds to it, but only a run stores it.
+    A machine counts even if `RunState.last_copies` lists it. The `explain` command computes that list without storing
+    it, so a later run may not know of the machine.
     """
     machines = []
     for machine in down_with_data(poll):
@@ -79,6 +88,7 @@ def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
 
 
 def _may_have_served(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine may have been in service, and so may have received data."""
     is_first_start = machine.never_available and may_come_up(poll, machine)
     return machine.name not in never_served(poll) and not is_first_start
 
@@ -92,10 +102,10 @@ def skipping_pending_hooks(poll: Poll, record: Replacement) -> Iterator[Remedy]:
 def skipping_hooks(poll: Poll, record: Replacement, machine: str) -> Remedy:
     """Return how to drop one removed machine's pending hooks without closing the record."""
     text = f"if you have done their work, skip all afterMachine hooks of {machine}"
-    return _discarding(poll, record, text, commands.skip_hooks(poll, record, machine))
+    return _remedy_with_risk(poll, record, text, commands.skip_hooks(poll, record, machine))
 
 
-def _discarding(poll: Poll, record: Replacement, text: str, command: str) -> Remedy:
+def _remedy_with_risk(poll: Poll, record: Replacement, text: str, command: str) -> Remedy:
     """Return a remedy that discards some of the record's safeguards. It can lose data if no other one remains."""
     if frees_the_next_machine(poll, record):
         return Remedy(f"{text}, after which no check protects the next machine's data", command, Risk.DATA)

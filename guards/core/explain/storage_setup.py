@@ -21,32 +21,36 @@ def setup_ahead(poll: Poll) -> list[Finding]:
     """Return the `storage-setup` failures of the machines that wait for their turn."""
     if not poll.snapshot.probed.outcomes.get(Probe.STORAGE):
         return []
+
     turns = [turn for turn in plan(poll) if turn.pool in poll.pools]
-    reported: set[str] = set()
+    # A failure that already delays a removal is reported as a wait, and needs no advance warning.
+    reported_keys: set[str] = set()
     for turn in turns:
-        reported.update(wait.key for wait in turn.waits)
+        reported_keys.update(wait.key for wait in turn.waits)
 
     findings = []
     for turn in turns:
         outcomes = against_a_wipe(poll, turn.pool, to_be_wiped(poll, turn.pool))
         if turn is turns[0]:
-            outcomes = _beyond_the_next_removal(poll, turn, outcomes)
+            outcomes = _without_current_failures(poll, turn, outcomes)
         for outcome in outcomes:
             if outcome.rule != "storage-setup" or outcome.status is not Status.FAILED:
                 continue
             key = f"{outcome.rule}/{outcome.name}"
-            if key not in reported:
-                reported.add(key)
+            if key not in reported_keys:
+                reported_keys.add(key)
                 text = f"will be held when its turn comes: {outcome.text}"
                 findings.append(Finding(outcome.rule, text, outcome.pool, remedies=outcome.remedies, key=key))
     return findings[:MOST_NAMED]
 
 
-def _beyond_the_next_removal(poll: Poll, turn: Turn, outcomes: list[Outcome]) -> list[Outcome]:
+def _without_current_failures(poll: Poll, turn: Turn, outcomes: list[Outcome]) -> list[Outcome]:
     """Leave out the failures that the pool's next removal reports as waits."""
     records = (*open_replacements(poll), *gate_of(poll.snapshot).records.replacements)
-    if any(record.departed_at for record in records):  # the failures may end once the storage has rebuilt its copies
+    # While a machine is being replaced, the storage is rebuilding its copies, and the failures may be temporary.
+    if any(record.departed_at for record in records):
         return []
-    next_up = could_go(poll, turn.pool, turn.removals[0]) if turn.removals else []
-    due = {(outcome.rule, outcome.name) for outcome in against_a_wipe(poll, turn.pool, next_up)}
-    return [outcome for outcome in outcomes if (outcome.rule, outcome.name) not in due]
+
+    next_machines = could_go(poll, turn.pool, turn.removals[0]) if turn.removals else []
+    current_failures = {(outcome.rule, outcome.name) for outcome in against_a_wipe(poll, turn.pool, next_machines)}
+    return [outcome for outcome in outcomes if (outcome.rule, outcome.name) not in current_failures]
