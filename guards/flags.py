@@ -16,12 +16,10 @@ import argparse
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
-from pydantic import BaseModel, TypeAdapter, ValidationError
-from pydantic.alias_generators import to_snake
+from pydantic import BaseModel, ValidationError
 
 from guards.exits import Exit
 from guards.parameters import (
@@ -40,7 +38,7 @@ from guards.parameters import (
     SubmitParameters,
     VerdictParameters,
 )
-from guards.shared.check_specs import escape_substitutions
+from guards.shared.site_values import read_site_values
 from guards.shared.text import described, did_you_mean
 
 VERBS = {
@@ -62,20 +60,6 @@ _FLAG_BY_NAME = {knob.name: knob for knob in _FLAGS}
 
 Model = TypeVar("Model", bound=BaseModel)
 StepParameters = Parameters | BackstopParameters | RoundParameters | SubmitParameters | VerdictParameters
-
-DEFAULTS = "defaults"
-"""The YAML key for default settings in the `siteValues` parameter.
-
-A top-level `defaults` applies to all clusters. A `defaults` under `canary` (soak times and approvals) applies to all
-pools.
-"""
-ALL_POOLS = "all"
-"""The key under which `hooks` lists the hooks that apply to every pool.
-
-`hooks` is a section of the `siteValues` parameter, which holds the per-cluster settings as YAML.
-"""
-
-_SITE_VALUES = TypeAdapter(dict[str, dict[str, str]])
 
 EXAMPLES = """examples:
   python -m guards preflight --cluster-name homelab
@@ -203,54 +187,6 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     values = known.get("", {}) | known.get(cluster, {})
     defaults = {name: value for name, value in values.items() if not texts.get(name)}
     return {**texts, **defaults}
-
-
-@lru_cache(maxsize=4)
-def read_site_values(text: str) -> dict[str, dict[str, str]]:
-    """Parse the `siteValues` parameter, which carries the run parameters from the config file. Raises ValueError.
-
-    Return each cluster's values under the key NAMESPACE/NAME, and the defaults for all clusters under "". `text` is the
-    YAML that `export` writes. Earlier releases wrote JSON that already has this shape, which is accepted too.
-    """
-    if text.lstrip().startswith("{"):
-        return _SITE_VALUES.validate_json(text)
-    import yaml
-
-    try:
-        document = yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 - a SafeLoader
-        by_cluster = {}
-        for cluster, settings in document.items():
-            key = "" if cluster == DEFAULTS else cluster
-            by_cluster[key] = {name: _as_text(name, value) for name, value in settings.items()}
-        return _SITE_VALUES.validate_python(by_cluster, strict=True)
-    except (yaml.YAMLError, AttributeError, TypeError, RecursionError) as error:
-        raise ValueError(str(error)) from error
-
-
-def _as_text(name: str, value: Any) -> Any:
-    """Convert a list or mapping from `siteValues`, such as `checks`, to the string form of that run parameter.
-
-    Return any other value unchanged.
-    """
-    match name, value:
-        case "windows", list():
-            return "; ".join(value)
-        case "canary", dict():
-            shared = value.get(DEFAULTS, {})
-            pools = {"" if pool == DEFAULTS else pool: shared | settings for pool, settings in value.items()}
-            return json.dumps(pools, separators=(",", ":"))
-        case "hooks", dict():
-            pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
-            return json.dumps(pools, separators=(",", ":"))
-        case "storage" | "volumes", list():
-            return json.dumps([_in_snake_case(entry) for entry in value], separators=(",", ":"))
-        case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
-            return escape_substitutions(json.dumps([_in_snake_case(check) for check in value]))
-    return value
-
-
-def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
-    return {to_snake(key): _in_snake_case(value) if key == "source" else value for key, value in part.items()}
 
 
 def _validate(texts: Mapping[str, Any], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:

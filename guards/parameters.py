@@ -5,20 +5,32 @@
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from guards.shared.canary import parse_canary
 from guards.shared.check_specs import decode
-from guards.shared.durations import parse_duration
-from guards.shared.hooks import parse_hooks
-from guards.shared.preconditions import WORKLOADS, parse_probes, valid_waiver
+from guards.shared.parameter_types import (
+    CanaryText,
+    Count,
+    Duration,
+    HooksText,
+    MachineNames,
+    Name,
+    Names,
+    OptionalName,
+    Period,
+    PoolNames,
+    Switch,
+    Texts,
+    Waivers,
+    parses_with,
+)
+from guards.shared.preconditions import WORKLOADS, parse_probes
 from guards.shared.stages import Stage
 from guards.shared.storage import parse_storage
 from guards.shared.text import described, did_you_mean
@@ -34,10 +46,7 @@ ENFORCING_CONTRACT = "2"
 DEFAULT_REMEDIATIONS = "2"
 """The default of `maxRemediations` where remediation is enabled."""
 ENV_PREFIX = "CAPI_ROLLOUT_"
-
-_DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _CONDITION_TYPE = re.compile(r"([a-z0-9][-a-z0-9.]{0,251}/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?")
-_DNS_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 
 
 class Scope(StrEnum):
@@ -92,57 +101,10 @@ class BackstopStarts(StrEnum):
     ALL = "all"
 
 
-def _name(text: str) -> str:
-    if not _DNS_LABEL.fullmatch(text):
-        raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9 and '-', at most 63 characters)")
-    return text
-
-
-def _optional_name(text: str) -> str:
-    if text and not _DNS_NAME.fullmatch(text):
-        raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9, '-' and '.', at most 253 characters)")
-    return text
-
-
-def _count(value: object) -> object:
-    if isinstance(value, str) and not re.fullmatch(r"\d{1,5}", value):
-        raise ValueError(f"{value!r} is not a whole number")
-    return value
-
-
-def _boolean(value: object) -> object:
-    if isinstance(value, str) and value not in ("true", "false"):
-        raise ValueError(f"{value!r} is neither 'true' nor 'false'")
-    return value
-
-
 def _generation(text: str) -> str:
     if text and not re.fullmatch(r"[1-9]\d{0,18}", text):
         raise ValueError(f"{text!r} is not a metadata.generation (a whole number, or empty)")
     return text
-
-
-def _duration(value: object) -> object:
-    return parse_duration(value) if isinstance(value, str) else value
-
-
-def _positive(value: timedelta) -> timedelta:
-    if value <= timedelta(0):
-        raise ValueError("must be longer than 0s")
-    return value
-
-
-def _names(value: object) -> object:
-    return tuple(value.split(",")) if isinstance(value, str) else value
-
-
-def _optional_names(value: object) -> object:
-    return _names(value or ())
-
-
-def _machine_names(value: object) -> object:
-    """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
-    return tuple(dict.fromkeys(value.replace(",", " ").split())) if isinstance(value, str) else value
 
 
 def _condition_types(value: object) -> object:
@@ -174,31 +136,7 @@ def required_of(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
     return tuple(dict.fromkeys(kind for prefix, _, kind in parts if prefix in ("", scope)))
 
 
-def _parses_with(parse: Callable[[str], object]) -> AfterValidator:
-    """Return a validator that keeps a parameter as text, and rejects it if `parse` raises ValueError."""
-
-    def validate(text: str) -> str:
-        parse(text)
-        return text
-
-    return AfterValidator(validate)
-
-
-Texts = Annotated[tuple[str, ...], BeforeValidator(_optional_names)]
-Waiver = Annotated[str, AfterValidator(valid_waiver)]
-Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_optional_names)]
-HooksText = Annotated[str, _parses_with(parse_hooks)]
-CanaryText = Annotated[str, _parses_with(parse_canary)]
-Name = Annotated[str, AfterValidator(_name)]
 ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
-Names = Annotated[tuple[Name, ...], BeforeValidator(_names)]
-OptionalName = Annotated[str, AfterValidator(_optional_name)]
-PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_optional_names)]
-MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_machine_names)]
-Count = Annotated[int, BeforeValidator(_count)]
-Switch = Annotated[bool, BeforeValidator(_boolean)]
-Duration = Annotated[timedelta, BeforeValidator(_duration)]
-Period = Annotated[timedelta, BeforeValidator(_duration), AfterValidator(_positive)]
 
 
 _knob: Any = Field
@@ -300,7 +238,7 @@ class Parameters(BaseModel):
     )
     notify: Notify = _template_knob(Notify.NOBODY, description="Notification receiver type.")
     notify_secret: OptionalName = _template_knob("", description="Secret that holds the receiver's URL.")
-    windows: Annotated[str, _parses_with(parse_windows)] = _template_knob(
+    windows: Annotated[str, parses_with(parse_windows)] = _template_knob(
         "", description="Maintenance windows. Enforce mode grants permits only inside them."
     )
     enforce: Switch = _template_knob("false", description="Grant permits for the Cluster's admission gate.")
@@ -317,20 +255,20 @@ class Parameters(BaseModel):
         "", description="Comma-separated pools that are not gated: control-plane, or workers/NAME."
     )
     canary: CanaryText = _template_knob("", description="Enforce mode: soak times and approval stops, as JSON by pool.")
-    checks: Annotated[str, _parses_with(decode)] = _template_knob(
+    checks: Annotated[str, parses_with(decode)] = _template_knob(
         "", description="Enforce mode: health checks, as JSON."
     )
     hooks: HooksText = _template_knob("", description="Enforce mode: the names of hooks, as JSON by pool and phase.")
-    storage: Annotated[str, _parses_with(parse_storage)] = _template_knob(
+    storage: Annotated[str, parses_with(parse_storage)] = _template_knob(
         "", description="Enforce mode: the storage systems, as JSON."
     )
-    volumes: Annotated[str, _parses_with(parse_volumes)] = _template_knob(
+    volumes: Annotated[str, parses_with(parse_volumes)] = _template_knob(
         "", description="Enforce mode: what protects the other volumes, as JSON."
     )
     all_volumes: Switch = _template_knob(
         "false", description="Enforce mode: the probe `localVolumes` also holds a run for unknown drivers."
     )
-    preconditions: Annotated[str, _parses_with(parse_probes)] = _template_knob(
+    preconditions: Annotated[str, parses_with(parse_probes)] = _template_knob(
         "", description="Enforce mode: comma-separated probes to run before a permit."
     )
     reboot_freed: Switch = _template_knob(
@@ -443,7 +381,7 @@ class VerdictParameters(BaseModel):
     cluster_name: Name
     cluster_namespace: Name
     call: str = Field(description="The trials to wait for, with their values.")
-    trials: Annotated[str, _parses_with(parse_trials)] = Field(
+    trials: Annotated[str, parses_with(parse_trials)] = Field(
         description="All trials of the WorkflowTemplate, as JSON."
     )
     drill: Switch = Field(description="Whether the Workflow is a drill, not a run.")

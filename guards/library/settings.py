@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from guards.exits import Exit
-from guards.flags import read_parameters, read_site_values
+from guards.flags import read_parameters
 from guards.kube.access import CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.argo.applied import applied_values, config_maps_in, site_values_row
 from guards.kube.capi import rows
@@ -21,6 +21,7 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.library.results import GuardError
 from guards.parameters import KNOBS
 from guards.shared.naming import WORKFLOW_TEMPLATE, lease_name, permit_name
+from guards.shared.site_values import read_site_values
 
 
 def installed_template(api: ManagementCluster, workflow_namespace: str) -> Object | None:

@@ -16,7 +16,8 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
 from guards.core.rollout.decide import cannot_judge
-from guards.core.rollout.preflight import preflight, refused_too_soon, without_gate
+from guards.core.rollout.preflight import preflight, without_gate
+from guards.core.rollout.rules.preflight_waits import refused_too_soon
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding, Result
 from guards.drill.calls import trial_call

@@ -13,7 +13,7 @@ from typing import Any
 
 from pydantic.alias_generators import to_camel
 
-from guards.flags import ALL_POOLS, DEFAULTS
+from guards.shared.site_values import ALL_POOLS, DEFAULTS
 from workflows.yamls.plain import is_plain
 
 _UNSAFE = r"\{(?=\{)|\$|[^\x20-\x7e]"

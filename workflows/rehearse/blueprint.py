@@ -11,10 +11,11 @@ from typing import Annotated, Any
 from pydantic import Field, PlainSerializer, PlainValidator
 
 from guards.core.rollout.rules.strategy import resolve
-from guards.parameters import DEFAULT_REMEDIATIONS, CanaryText, HooksText, Scope
+from guards.parameters import DEFAULT_REMEDIATIONS, Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import decode
 from guards.shared.durations import format_duration, parse_duration
+from guards.shared.parameter_types import CanaryText, HooksText
 from guards.simulator.founding import INITIAL
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIDEROLABS

@@ -11,9 +11,10 @@ from guards.core.gate import commands
 from guards.core.gate.machines.accounting import counted, gate_of
 from guards.core.lease_state import LeaseState, with_history
 from guards.core.poll import Poll, is_hidden
-from guards.core.rollout.preflight import SETTLED, preflight, refused_too_soon, without_gate
+from guards.core.rollout.preflight import SETTLED, preflight, without_gate
 from guards.core.rollout.rules.budget import missing_replicas, violations
 from guards.core.rollout.rules.counts import Counts, budgets, other_budget
+from guards.core.rollout.rules.preflight_waits import refused_too_soon
 from guards.core.rollout.rules.requirements import has_pools
 from guards.core.rollout.rules.waiting import unclosed
 from guards.core.rollout.tracking.completion import is_outdated, unfinished

@@ -12,7 +12,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.lease.annotations import OUTCOME
-from guards.runner.revocation import revoke, revoke_all, try_attention
+from guards.runner.revocation import revoke, revoke_all, try_publish_attention
 from tests.guards.runner.api_server import ATTENTION, NAME, ApiServer
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, permit
@@ -123,5 +123,5 @@ def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_a
 def test_write_to_the_needs_attention_lease_is_retried_after_an_outage_but_not_if_it_is_forbidden(error, settled):
     api = ApiServer()
     api.errors["get attention"] = [error] if error else []
-    assert try_attention(api, api.parameters, NOON) is settled
+    assert try_publish_attention(api, api.parameters, NOON) is settled
     assert api.attention == (None if error else "2026-01-01T12:00:00.000000Z")

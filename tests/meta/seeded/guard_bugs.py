@@ -37,7 +37,7 @@ BUGS = (
     Bug("flapping-is-progress", "guards/core/rollout/tracking/milestones.py", "before.rank >= reached",
         "before.rank == reached",
         "tests/guards/core/rollout/test_done.py::test_flapping_machine_does_not_count_as_progress"),
-    Bug("no-timeout", "guards/core/rollout/decide.py",
+    Bug("no-timeout", "guards/core/rollout/rules/timeouts.py",
         "if poll.now - progress.at < limit or may_still_retry(poll) or poll.run_state.waiting_since:",
         "if True:",
         "tests/guards/core/rollout/test_done.py::test_step_without_progress_times_out_and_its_message_names_the_last_machine_change"),

@@ -136,7 +136,7 @@ def test_a_run_gives_up_its_fleet_slot_during_a_long_hold_and_does_not_fail_if_i
         cluster.readable = False
         cluster.after(HOUR, setattr, cluster, "readable", True)
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", most)
+            patch.setattr("guards.core.rollout.rules.suspension.MAX_SUSPENSIONS", most)
             run = WatchedRun(cluster, queue=True, scope="workers", pollInterval="5m").execute()
         run.succeeded()
         assert [each.rule for each in run.suspensions] == ["heartbeat"] * bool(most)

@@ -142,7 +142,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     session.fence = Mock(lost="", confirm=lambda: alone, lease_state=LeaseState())
     monkeypatch.setattr(permit_writer, "write_gate", write)
     monkeypatch.setattr(permit_writer, "is_stored", Mock(return_value=False))
-    monkeypatch.setattr(gatekeeper, "try_attention", Mock())
+    monkeypatch.setattr(gatekeeper, "try_publish_attention", Mock())
     monkeypatch.setattr(gatekeeper, "enforcement", Mock(return_value=Mock(problem=None, no_expiry="no clock")))
     monkeypatch.setattr(own_workflow, "why_not_rolling", Mock(return_value=None))
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).write_permits(

@@ -55,7 +55,7 @@ def test_unused_permit_is_revoked_before_the_run_suspends_itself(monkeypatch: py
 def test_run_waits_in_a_running_pod_once_it_has_been_suspended_the_maximum_number_of_times(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("guards.core.rollout.rules.waiting.MOST_SUSPENSIONS", 1)
+    monkeypatch.setattr("guards.core.rollout.rules.suspension.MAX_SUSPENSIONS", 1)
     cluster = Cluster("w", workers={"w": 1})
     closed(monkeypatch, cluster, timedelta(hours=1))
     run = cluster.run(60).resume()

@@ -2,8 +2,9 @@
 
 import pytest
 
-from guards.flags import read_parameters, read_site_values
+from guards.flags import read_parameters
 from guards.parameters import KNOBS
+from guards.shared.site_values import read_site_values
 from workflows.manifests.run_defaults import default_of, site_values
 from workflows.site import Site
 

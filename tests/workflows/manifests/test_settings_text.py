@@ -14,9 +14,10 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.flags import read_parameters, read_site_values
+from guards.flags import read_parameters
 from guards.kube.argo.applied import applied_values
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, encode
+from guards.shared.site_values import read_site_values
 from tests.support.export.fleets import fleet
 from workflows import template
 from workflows.exporter.overlay import ROOT, TEMPLATE_FILE, rendered

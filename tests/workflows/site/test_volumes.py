@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from guards.flags import read_site_values
+from guards.shared.site_values import read_site_values
 from guards.shared.volumes import Data, Declaration, parse_volumes
 from tests.support.connect.sites import cluster, config
 from workflows.exporter.volume_notes import doubtful_volumes

@@ -10,7 +10,8 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineSet, Pool, Ready, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
-from guards.core.rollout.preflight import preflight, refused_too_soon, step_may_begin
+from guards.core.rollout.preflight import preflight, step_may_begin
+from guards.core.rollout.rules.preflight_waits import refused_too_soon
 from guards.core.rollout.tracking.pools import pin
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision

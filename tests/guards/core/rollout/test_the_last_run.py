@@ -9,8 +9,9 @@ from guards.core.lease_state import Action, LastRun, LeaseState, RemediationReco
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout.advance import advance
-from guards.core.rollout.preflight import preflight, refused_too_soon
+from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import last_run
+from guards.core.rollout.rules.preflight_waits import refused_too_soon
 from guards.core.run_state import Pin, RunState
 from guards.core.verdict import Decision
 from guards.exits import Exit

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from guards.core.rollout.rules.waiting import SHORTEST_SUSPENSION
+from guards.core.rollout.rules.suspension import SHORTEST_SUSPENSION
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from tests.system.cluster.gate.hooked import calls, hooks
 from tests.system.cluster.gate.lab import CP, ENDED, WEB, Lab, NewLab

@@ -1,0 +1,83 @@
+"""Build the "calls" with which a round starts a machine's hooks.
+
+A call is one encoded string with the names of the hooks to run and their inputs, such as the machine and its Node. The
+built-in steps of a `storage` entry run like hooks, and get further values of their own.
+"""
+
+import json
+from collections.abc import Sequence
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.departures import departure_of
+from guards.core.gate.conditions.hooks import (
+    lacking,
+    successor_of,
+)
+from guards.core.gate.conditions.records import open_replacements
+from guards.core.gate.machines.roster import key_of
+from guards.core.poll import Poll
+from guards.core.replacements import Departure, Replacement
+from guards.shared.hooks import GONE_AT, OTHERS, SKIP, Phase, encode_call, hooks_of, pool_name
+from guards.shared.storage import step_values
+
+
+def encode_before_calls(poll: Poll, key: str, machine: str) -> dict[Phase, str]:
+    """Return the encoded names and inputs of the before hooks that the machine still needs, by phase."""
+    values = _hook_inputs(poll, key, departure_of(poll, machine))
+    earlier: list[Departure] = []
+    for record in open_replacements(poll):
+        if record.successor == machine:
+            earlier += record.pending
+    storage = _storage_values(poll, {}, machine, earlier)
+    phases = lacking(poll, key, machine)
+    return {phase: encode_call(dict.fromkeys(names, values), storage) for phase, names in phases.items()}
+
+
+def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> str:
+    """Return the encoded names and inputs of a departed machine's `afterMachine` hooks."""
+    values = _hook_inputs(poll, record.pool, departure)
+    if successor := successor_of(poll, record):
+        values |= {"successor": successor.name, "successor_node": successor.node}
+    still_exists = any(machine.name == departure.machine for machine in poll.snapshot.machines)
+    shared = {
+        GONE_AT: record.gone_at.isoformat() if record.gone_at and not still_exists else "",
+        SKIP: commands.skip_hooks(poll, record, departure.machine),
+    }
+    storage = _storage_values(poll, shared, departure.machine, record.pending)
+
+    # A hook gets the result of the `beforeMachine` hook of its name. If the user has only one, the names may differ.
+    before_hooks = hooks_of(poll.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
+    user_hooks = [name for name in before_hooks if name not in storage]
+    only_result = departure.prepared.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
+    inputs = {}
+    for name in hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
+        default = "" if name in storage else only_result
+        inputs[name] = values | {"prepared": departure.prepared.get(name, default)}
+    return encode_call(inputs, storage)
+
+
+def _storage_values(
+    poll: Poll, shared: dict[str, str], machine: str, pending: Sequence[Departure]
+) -> dict[str, dict[str, str]]:
+    """Return the values of each storage step. After a retry, one replacement has removed several machines."""
+    storage = step_values(poll.parameters.storage, shared)
+    for name, values in storage.items():
+        results = [other.prepared[name] for other in pending if other.machine != machine and other.prepared.get(name)]
+        if results:
+            values[OTHERS] = json.dumps(results)
+    return storage
+
+
+def _hook_inputs(poll: Poll, key: str, departure: Departure) -> dict[str, str]:
+    cluster = poll.snapshot.cluster
+    return {
+        "cluster": cluster.name,
+        "namespace": cluster.namespace,
+        "run": poll.parameters.workflow_name,
+        "pool": pool_name(key),
+        "machine": departure.machine,
+        "node": departure.node,
+        "addresses": departure.addresses,
+        "old_version": departure.version,
+        "new_version": next((pool.version for pool in poll.snapshot.pools if key_of(pool) == key), ""),
+    }

@@ -1,0 +1,40 @@
+"""Recognize a cluster that is "at rest", which means that it has nothing to roll out.
+
+Such a cluster can still have machines that are down. Preflight fails if one of them has failed, because no rollout
+would replace it.
+"""
+
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.core.rollout.rules.budget import control_plane_violations
+from guards.core.rollout.rules.down_machines import down_by_itself
+from guards.core.rollout.rules.outlook import has_work
+from guards.core.rollout.tracking.completion import (
+    awaits_topology,
+    is_outdated,
+)
+from guards.core.rollout.tracking.connectivity import counts_as_down
+from guards.parameters import Scope
+
+
+def is_at_rest(poll: Poll) -> bool:
+    """Return whether the run has nothing to do.
+
+    That is so if its pools exist, none of them needs a rollout, and the control plane is within its unavailability
+    budget.
+    """
+    scopes = poll.scopes_with_pools
+    if not scopes or (Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes):
+        return False
+    outdated = any(is_outdated(poll.snapshot, pool) or awaits_topology(poll.snapshot, pool) for pool in poll.pools)
+    return not (outdated or has_work(poll) or poll.snapshot.cluster.deleting or any(control_plane_violations(poll)))
+
+
+def has_failed(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is down for a reason other than the rollout.
+
+    A down machine that belongs to no pool counts as failed even while it is starting, unless it is being deleted.
+    """
+    if machine.foreign:
+        return machine.deleting_since is None and counts_as_down(machine, poll)
+    return down_by_itself(machine, poll)

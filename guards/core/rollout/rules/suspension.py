@@ -1,0 +1,122 @@
+"""Decide whether a supervising step suspends the run, instead of polling through a long wait.
+
+A run is suspended for an approval, or for a wait with a known end, such as a soak time. It is also suspended if it has
+been blocked for long, for example by a failing check, so that another cluster can use its `maxConcurrentClusters` slot.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from guards.core.gate.conditions.checks import ROUTINE, is_evaluated, is_failing
+from guards.core.gate.conditions.heartbeats import is_silent, lacks_heartbeat
+from guards.core.gate.conditions.preconditions import is_precondition
+from guards.core.gate.conditions.upgrade_cycle import blocked_replicas
+from guards.core.gate.conditions.workloads import is_unreadable
+from guards.core.gate.machines.accounting import counted
+from guards.core.gate.plan import is_in_step, plan
+from guards.core.poll import Poll, is_available
+from guards.core.rollout.rules.counts import spare
+from guards.core.rollout.rules.hooks import due_hooks
+from guards.core.rollout.rules.waiting import only_waits, unclosed
+from guards.core.rollout.tracking.attention import held_for, restarted
+from guards.core.rollout.tracking.completion import work_left
+from guards.core.rollout.tracking.rounds import has_running_hooks
+from guards.core.verdict import Wait
+from guards.parameters import Scope
+from guards.shared.naming import PATIENCE
+
+SHORTEST_SUSPENSION = timedelta(minutes=1)
+"""The shortest wait for which the run is suspended. A shorter one is not worth starting new pods."""
+MAX_SUSPENSIONS = 50
+"""The maximum number of times that one run is suspended.
+
+After that, the run waits out delays such as a soak time in a running pod. The limit exists because each suspension
+nests the Workflow's templates deeper, and Argo fails a Workflow at a depth of 100.
+"""
+LONGEST_RECHECK = timedelta(hours=12)
+"""The longest time that a run stays suspended before it evaluates a failing health check again.
+
+Each suspension lasts a quarter of the time already waited, up to this limit. A suspended run frees its
+`maxConcurrentClusters` slot for another cluster.
+"""
+
+
+def suspension(poll: Poll, step: Scope) -> Wait | None:
+    """Return the reason to suspend the run's Workflow now, such as a pending approval. None if it keeps running."""
+    waits = only_waits(poll, step)
+    if not waits or not _may_suspend(poll, step):
+        return None
+    until_resumed = [wait for wait in waits if wait.suspends and wait.until is None]
+    if until_resumed:
+        if until_resumed[0] is waits[0]:
+            return waits[0]
+        waits = ()  # the pod stays, to ask the operator as soon as the earlier waits have ended
+    if poll.run_state.held_since and held_for(poll) < PATIENCE and any(map(is_evaluated, waits)):
+        return None  # only a running pod can see whether the check recovers or needs an operator
+    if poll.run_state.suspensions >= MAX_SUSPENSIONS:
+        return None
+    return _timed_suspension(poll, waits) or blocks_the_fleet(poll, step)
+
+
+def _may_suspend(poll: Poll, step: Scope) -> bool:
+    """Return whether the Workflow can be suspended, and nothing needs a running pod."""
+    if counted(poll):
+        return False  # a controller could use the permit while no pod is watching
+    if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
+        return False
+    if not (work_left(poll, poll.up_to(step)) or unclosed(poll, step) or is_silent(poll)):
+        return False  # the step is about to end, so the wait would end at once; the next step asks
+    if any(due_hooks(poll, step)) or has_running_hooks(poll):
+        return False
+    if _is_about_to_repair(poll, step):
+        return False
+    return not poll.run_state.workflow.suspended  # Argo would start the Suspend node only after Resume
+
+
+def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
+    """Return the first wait that has a known end, and is long enough to be worth a suspension."""
+    if any(current.record and not current.finished for current in poll.run_state.rounds):
+        return None  # the soak time or the checks of that round come first
+    earliest_end = poll.snapshot.server_time + SHORTEST_SUSPENSION
+    for wait in waits:
+        if wait.suspends and wait.until and wait.until >= earliest_end:
+            return wait
+    return None
+
+
+def _is_about_to_repair(poll: Poll, step: Scope) -> bool:
+    """Return whether the removal of an unavailable machine has only routine waits, such as a check's `stableFor`.
+
+    Each new pod must observe these again. If the run were suspended now, the `wait` step would see them end and hand
+    back to this step, which would start them over.
+    """
+    for turn in plan(poll):
+        if not turn.waits or any(wait.key != ROUTINE for wait in turn.waits):
+            continue
+        for removal in turn.removals:
+            if removal.only_unavailable and is_in_step(poll, step, turn.pool, removal):
+                return True
+    return False
+
+
+def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
+    """Return a reason to suspend the run if it has been blocked for a long time, or None otherwise.
+
+    Suspending releases the `maxConcurrentClusters` semaphore, so that another cluster's run can start. A run is blocked
+    by a failing health check or precondition, a missing heartbeat, a marked machine, or a timer that keeps restarting,
+    such as a soak time or a check's `stableFor`.
+    """
+    waits = only_waits(poll, step)
+    causes = [wait for wait in waits if is_precondition(wait) or (wait.rule == "hook" and wait.urgent)]
+    causes += [wait for wait in waits if is_failing(wait)]
+    causes += restarted(poll, waits)
+    causes += [wait for wait in waits if lacks_heartbeat(wait)]
+    causes += [wait for wait in waits if wait.rule == "maintenance" or is_unreadable(wait)]
+    cause = next(iter(causes), None)
+    if cause is None or not poll.run_state.workflow.has_slot or held_for(poll) < PATIENCE:
+        return None
+    down = any(not is_available(machine) and machine.uid not in spare(poll) for machine in poll.snapshot.machines)
+    if down or any(blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
+        return None
+    until = poll.snapshot.server_time + min(held_for(poll) / 4, LONGEST_RECHECK)
+    return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)

@@ -1,0 +1,68 @@
+"""Decide whether a supervising step has timed out, and list the causes.
+
+There are two limits: `argo.deadline` for the whole run, and the step's timeout since the rollout last made progress.
+Deliberate waits, such as a soak time or an approval, count towards neither.
+"""
+
+from dataclasses import replace
+
+from guards.core.explain.deletions import deletion_findings
+from guards.core.explain.findings import findings as gate_findings
+from guards.core.explain.remedies import remedies
+from guards.core.explain.unused import may_still_retry
+from guards.core.gate.commands import check_machines, submit
+from guards.core.poll import Poll
+from guards.core.rollout.rules.waiting import active_time
+from guards.core.rollout.tracking.clock_skew import is_catching_up
+from guards.core.rollout.tracking.retries import RETRIES, lost
+from guards.core.rollout.tracking.stall import awaited, timeout
+from guards.core.rollout.tracking.updates import update_findings
+from guards.core.verdict import Finding
+from guards.core.wording import few
+from guards.parameters import Scope
+from guards.shared.durations import format_duration
+from guards.shared.remedies import rerun
+
+
+def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Finding, ...]:
+    """Return the causes if the step has timed out. Empty if it may keep waiting."""
+    deadline = poll.parameters.deadline
+    if deadline and active_time(poll) >= deadline:
+        gist = f"{scope}: the run has been active for {format_duration(deadline)}, which is argo.deadline"
+        text = f"{gist}; waiting for {'; '.join(remaining) or 'stability'}"
+        return (Finding("", text, remedies=(rerun(submit(poll, acknowledge=True)),), gist=gist),)
+    progress, limit = timeout(poll, scope)
+    if poll.now - progress.at < limit or may_still_retry(poll) or poll.run_state.waiting_since:
+        return ()
+    if is_catching_up(poll, limit):
+        return ()
+    waiting = "; ".join([*map(str, _pauses_and_loops(poll, awaited(poll, scope))), *remaining]) or "stability"
+    gist = f"{scope}: no progress for {format_duration(limit)} (last: {progress.what} at {progress.at:%H:%M:%S} UTC)"
+    stalled = Finding(
+        "", f"{gist}, waiting for {waiting}", remedies=remedies(poll) or (check_machines(poll),), gist=gist
+    )
+    # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
+    next_run = replace(poll, parameters=poll.parameters.model_copy(update={"acknowledge": True}))
+    details = (*gate_findings(next_run), *deletion_findings(poll), *update_findings(poll))
+    return stalled, *(finding for finding in details if finding.rule != "deadlock")
+
+
+def _pauses(poll: Poll) -> list[Finding]:
+    """Return one finding that names the paused objects for which the run is waiting. Empty if there are none.
+
+    A workers-only run also waits for a paused control plane, so that is included.
+    """
+    if Scope.WORKERS in poll.scopes:
+        poll = replace(poll, parameters=poll.parameters.model_copy(update={"scope": Scope.ALL}))
+    return [Finding("paused", f"the paused {few(poll.paused)} to be resumed")] if poll.paused else []
+
+
+def _pauses_and_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | str]:
+    """Return further causes to list in a timeout message: paused objects, and pools whose new machines keep failing."""
+    causes: list[Finding | str] = [*_pauses(poll)]
+    for scope in scopes:
+        for pool in poll.snapshot.pools_of(scope):
+            count = lost(poll, pool)
+            if count > RETRIES:
+                causes.append(f"a stable replacement in {pool} ({count} in a row were lost)")
+    return causes

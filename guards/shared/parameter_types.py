@@ -1,0 +1,93 @@
+"""The pydantic types of run parameters.
+
+Argo passes every parameter as text, such as "30s", "true" or "a,b". These types parse that text strictly, and also
+accept the equivalent Python value.
+"""
+
+import re
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Annotated
+
+from pydantic import AfterValidator, BeforeValidator
+
+from guards.shared.canary import parse_canary
+from guards.shared.durations import parse_duration
+from guards.shared.hooks import parse_hooks
+from guards.shared.preconditions import valid_waiver
+
+_DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+_DNS_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
+
+
+def _validate_name(text: str) -> str:
+    if not _DNS_LABEL.fullmatch(text):
+        raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9 and '-', at most 63 characters)")
+    return text
+
+
+def _validate_optional_name(text: str) -> str:
+    if text and not _DNS_NAME.fullmatch(text):
+        raise ValueError(f"{text!r} is not a Kubernetes name (a-z, 0-9, '-' and '.', at most 253 characters)")
+    return text
+
+
+def _validate_count(value: object) -> object:
+    if isinstance(value, str) and not re.fullmatch(r"\d{1,5}", value):
+        raise ValueError(f"{value!r} is not a whole number")
+    return value
+
+
+def _validate_boolean(value: object) -> object:
+    if isinstance(value, str) and value not in ("true", "false"):
+        raise ValueError(f"{value!r} is neither 'true' nor 'false'")
+    return value
+
+
+def _parse_duration_text(value: object) -> object:
+    return parse_duration(value) if isinstance(value, str) else value
+
+
+def _validate_positive(value: timedelta) -> timedelta:
+    if value <= timedelta(0):
+        raise ValueError("must be longer than 0s")
+    return value
+
+
+def _split_names(value: object) -> object:
+    return tuple(value.split(",")) if isinstance(value, str) else value
+
+
+def _split_optional_names(value: object) -> object:
+    return _split_names(value or ())
+
+
+def _split_machine_names(value: object) -> object:
+    """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
+    return tuple(dict.fromkeys(value.replace(",", " ").split())) if isinstance(value, str) else value
+
+
+def parses_with(parse: Callable[[str], object]) -> AfterValidator:
+    """Return a validator that keeps a parameter as text, and rejects it if `parse` raises ValueError."""
+
+    def validate(text: str) -> str:
+        parse(text)
+        return text
+
+    return AfterValidator(validate)
+
+
+Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
+Waiver = Annotated[str, AfterValidator(valid_waiver)]
+Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_split_optional_names)]
+HooksText = Annotated[str, parses_with(parse_hooks)]
+CanaryText = Annotated[str, parses_with(parse_canary)]
+Name = Annotated[str, AfterValidator(_validate_name)]
+Names = Annotated[tuple[Name, ...], BeforeValidator(_split_names)]
+OptionalName = Annotated[str, AfterValidator(_validate_optional_name)]
+PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_optional_names)]
+MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_machine_names)]
+Count = Annotated[int, BeforeValidator(_validate_count)]
+Switch = Annotated[bool, BeforeValidator(_validate_boolean)]
+Duration = Annotated[timedelta, BeforeValidator(_parse_duration_text)]
+Period = Annotated[timedelta, BeforeValidator(_parse_duration_text), AfterValidator(_validate_positive)]
