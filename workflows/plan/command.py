@@ -22,8 +22,8 @@ from workflows.terminal.options import (
 if TYPE_CHECKING:
     from workflows.live.insight import Insight
     from workflows.plan.ahead import Ahead
-    from workflows.plan.files import Files
     from workflows.plan.model import Commits, Plan
+    from workflows.plan.range_analysis import Files
 
 EXAMPLES = """\b
 examples:

@@ -10,7 +10,8 @@ from tests.support.verify.trees import CLUSTER, KUSTOMIZED, committed, newer, wr
 from workflows import template
 from workflows.manifests.admission.objects import POLICY_FILE, files
 from workflows.plan.document import Commits, of_files
-from workflows.plan.files import Files, read
+from workflows.plan.files import read
+from workflows.plan.range_analysis import Files
 from workflows.site import load
 
 SITE = load(ROOT / "rollout.yaml")

@@ -5,8 +5,9 @@ from pathlib import Path
 from tests.support.verify.pruning import FLUX
 from tests.support.verify.trees import CLUSTER, committed, written
 from workflows.plan.document import Commits, Plan
-from workflows.plan.files import Files, read
+from workflows.plan.files import read
 from workflows.plan.markdown import markdown
+from workflows.plan.range_analysis import Files
 from workflows.plan.screen import plans_of, screen
 
 Manifests = dict[str, str]

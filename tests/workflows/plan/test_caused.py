@@ -7,7 +7,8 @@ import pytest
 from tests.support.plan.removals import Manifests, compare
 from tests.support.verify.trees import CLUSTER, committed, flux, said, written
 from workflows.plan.document import of_files
-from workflows.plan.files import Files, read
+from workflows.plan.files import read
+from workflows.plan.range_analysis import Files
 
 pytestmark = pytest.mark.thorough
 TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab") + flux("web", "web"), "web/a.yaml": ""}

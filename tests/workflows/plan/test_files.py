@@ -7,7 +7,8 @@ import pytest
 from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, newer, written
 from workflows.live.insight import Level
-from workflows.plan.files import Files, NoPools, read
+from workflows.plan.files import NoPools, read
+from workflows.plan.range_analysis import Files
 
 PATCH = "machine: {install: {disk: /dev/sda}}"
 OTHER_PATCH = "machine: {install: {disk: /dev/hidden}}"

@@ -25,7 +25,7 @@ from tests.support.verify.pruning import ARGO, FLUX, RENAMED
 from tests.support.verify.trees import CLUSTER, newer
 from workflows.plan.ahead import look_ahead
 from workflows.plan.document import Commits, Plan, of_cluster, of_files
-from workflows.plan.files import Files
+from workflows.plan.range_analysis import Files
 from workflows.plan.screen import headline, names
 
 POOLS = {"homelab-cp": 3, "homelab-storage": 3, "homelab-workers": 4}

@@ -1,4 +1,4 @@
-"""Account for every file that a git range changes. A change is unread unless a module here shows otherwise.
+"""Account for every file that a git range changes. A file counts as unread until its effect is known.
 
 Reading order:
 
@@ -8,10 +8,10 @@ Reading order:
 - `appliers` and `builds`: what such an applier may do that its manifests do not show.
 - `differences`: the objects that differ.
 - `kinds`, `machines` and `topology`: which differences are understood.
-- `consumers`: what depends on a ConfigMap, a Secret or a Flux source.
+- `consumers`: what depends on a ConfigMap, a Secret or a Flux source. It searches the index in `mentions`.
 - `steering`: what an autoscaler, a runtime extension or an image automation rewrites.
 - `charts`: which unrendered charts are assumed to be applications.
 - `loose`, `programs` and `config_file`: the files that no applier reads.
 
-What has not changed is a constant, and is not examined.
+Files that are the same in both commits are not examined, even if `plan` cannot render them.
 """

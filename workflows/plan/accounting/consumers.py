@@ -9,16 +9,15 @@ object whose output is unknown becomes a `Doubt`.
 """
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from functools import cached_property
-from typing import TypeVar
 
 from workflows.plan.accounting import steering
 from workflows.plan.accounting.appliers import TIMING, applies_machines, unrendered
 from workflows.plan.accounting.builds import variable_uses
 from workflows.plan.accounting.fields import edits, is_same, is_under, leaves, meaningful
 from workflows.plan.accounting.kinds import Role, names_machines, role_of
+from workflows.plan.accounting.mentions import MentionIndex, is_workload, known_names, look_up, mentioned_names
 from workflows.plan.accounting.model import Blind, Difference, Doubt, doubt_about, namespace_of
 from workflows.plan.accounting.readers import has_chart, supplied_to
 from workflows.verify.appliers.argo_cds import SETTINGS
@@ -26,65 +25,67 @@ from workflows.verify.appliers.model import Applier, Engine
 from workflows.verify.kustomize.generators import HASHED
 from workflows.verify.objects import Object, same_namespace
 from workflows.verify.rules.references import secrets_of
-from workflows.verify.tree import Applied, Tree, brings_appliers, name_of
+from workflows.verify.tree import Applied, Tree, name_of
 from workflows.yamls.located import Node
 
-_DATA = ("data", "stringData", "binaryData")
+_DATA_FIELDS = ("data", "stringData", "binaryData")
 _ARGO_CD_LABEL = "argocd.argoproj.io/secret-type"
 """The label of the Secrets that define Argo CD's clusters and repositories, and that an ApplicationSet reads."""
-_NAMING_OTHERS = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
+_NON_DATA_REFERENCES = {"metadata", "selector", "clusterName", "serverClassRef", "serverRef", "environmentRef"}
 """The fields of machine objects that name no ConfigMap or Secret."""
 
 Effects = Iterator[Doubt | Difference]
-T = TypeVar("T")
 
 
 class Consumers:
-    """The objects and appliers of one commit, by the names that they mention. Nothing is indexed until it is needed."""
+    """Finds what depends on a changed object in the tree of one commit."""
 
     def __init__(self, tree: Tree) -> None:
         self._tree = tree
+        self._index = MentionIndex(tree)
 
     def of(self, difference: Difference, applied: Applied) -> Effects:
         """Yield a doubt for each unrendered consumer, and a difference for each object that may now differ unseen.
 
         `applied` is the version of the changed object in this commit.
         """
-        item = applied[1]
+        _, item = applied
         if item.kind == "Namespace":
             yield from self._follow_namespace(difference)
         elif item.group == steering.IMAGE_AUTOMATION:
-            yield from (
-                _possible_difference(difference, target) for target in steering.by_image_automation(self._tree, item)
-            )
+            for target in steering.by_image_automation(self._tree, item):
+                yield _possible_difference(difference, target)
         elif role_of(item) is Role.SOURCE:
             yield from self._follow_source(difference, item)
         else:
             yield from self._follow_data(difference, applied)
 
     def of_workloads(self, difference: Difference, applied: Applied) -> Effects:
-        """Follow an object that is, or configures, a workload: to what that steers, and to its other parts.
+        """Yield the effects of changing a workload, or a ConfigMap or Secret that a workload uses.
 
-        A Job may have its script in one ConfigMap, and its parameters in its own manifest or in another.
+        A workload such as the cluster autoscaler can rewrite pools. A Job can also act on machines with a script
+        from one ConfigMap and parameters from another, so a change of any of its parts counts.
         """
-        item = applied[1]
+        _, item = applied
         workloads = []
         if role_of(item) is Role.DATA:
-            workloads = _neighbours(applied, _look_up(self._workloads, _names(item)))
-        elif _is_workload(item):
+            workloads = _filter_same_namespace(applied, look_up(self._index.workloads_by_mention, known_names(item)))
+        elif is_workload(item):
             workloads = [applied]
+
         for workload in workloads:
             for target in steering.by_workload(self._tree, workload):
                 yield _possible_difference(difference, target)
-            if workload is applied and names_machines(item):  # that is a doubt already
+            if workload is applied and names_machines(item):  # the caller has already reported this workload
                 continue
-            part = self._part_that_names_machines(workload)
+            part = self._find_part_mentioning_machines(workload)
             if part:
                 text = f"{difference.verb}, and is used with {part}, which names Cluster API or a host"
                 yield replace(doubt_about(difference, text.replace(HASHED, "")), affects=workload[1])
 
-    def _part_that_names_machines(self, workload: Applied) -> Object | None:
-        data = _neighbours(workload, _look_up(self._data, _strings(workload[1])))
+    def _find_part_mentioning_machines(self, workload: Applied) -> Object | None:
+        """Return the workload, or one of its ConfigMaps or Secrets, if it mentions Cluster API or a host."""
+        data = _filter_same_namespace(workload, look_up(self._index.data_by_name, mentioned_names(workload[1])))
         for _, part in (workload, *data):
             # This tool and Argo CD's health checks name Cluster API, but replace no machine for a commit.
             if role_of(part) is not Role.ORCHESTRATOR and part.name != SETTINGS and names_machines(part):
@@ -101,6 +102,7 @@ class Consumers:
         for applier, item in self._tree.applied:
             if namespace_of((applier, item)) == name and (item.is_host or role_of(item) is Role.UNKNOWN):
                 yield replace(doubt, affects=item, is_firm=item.is_host)
+
         for applier in self._tree.appliers:
             if applier.by is None:
                 continue
@@ -111,70 +113,83 @@ class Consumers:
                 yield replace(doubt, affects=applier.by, is_firm=loses_machines, sides=[(self._tree, applier)])
 
     def _follow_source(self, difference: Difference, source: Object) -> Effects:
-        is_seen_edit = difference.is_edit and not difference.blind
-        if is_seen_edit and all(is_under(path, (*TIMING, "apiVersion")) for path in meaningful(*difference.versions)):
+        """Yield the effects of a changed Flux source, such as a GitRepository that now points to another tag."""
+        is_visible_edit = difference.is_edit and not difference.blind
+        if is_visible_edit and all(
+            is_under(path, (*TIMING, "apiVersion")) for path in meaningful(*difference.versions)
+        ):
             return
+
         is_used = False
-        for applier in self._appliers.get(source.name, ()):
-            if _refers(applier, source):
+        for applier in self._index.appliers_by_mention.get(source.name, ()):
+            if _refers_to_source(applier, source):
                 is_used = True
-                doubt = self._doubt(difference, applier, "and plan does not fetch it")
+                doubt = self._applier_doubt(difference, applier, "and plan does not fetch it")
                 yield replace(doubt, is_firm=applies_machines(applier))
-        for owner, item in self._mentions.get(source.name, ()):
+        for owner, item in self._index.objects_by_mention.get(source.name, ()):
             if role_of(item) in (Role.SOURCE, Role.UNKNOWN):  # such as a HelmChart, which passes the change on
                 is_used = True
                 if item.key != source.key:
                     yield _possible_difference(difference, (owner, item))
-        if is_seen_edit and not is_used:
+
+        if is_visible_edit and not is_used:
             yield doubt_about(difference, "has changed, and nothing in this tree shows what uses it")
 
     def _follow_data(self, difference: Difference, applied: Applied) -> Effects:
-        item = applied[1]
+        """Yield the effects of a changed ConfigMap or Secret on Argo CD, on appliers and on other objects."""
+        _, item = applied
         keys = _changed_keys(difference)
         if item.label(_ARGO_CD_LABEL) or (item.name == SETTINGS and not _are_health_checks(keys)):
             doubt = doubt_about(difference, f"{difference.verb}, and may change what Argo CD applies")
             sides = [(self._tree, applier) for applier in self._tree.appliers if applier.engine is Engine.ARGO_CD]
             yield replace(doubt, sides=sides)
+
         if keys == set():  # no value differs, whereas None means that any may
             return
-        names = _names(item)
-        for applier in dict.fromkeys(_look_up(self._appliers, names)):
+        names = known_names(item)
+        for applier in dict.fromkeys(look_up(self._index.appliers_by_mention, names)):
             yield from self._follow_into_applier(difference, applied, applier, keys)
-        for consumer in _look_up(self._mentions, names):
-            if consumer[1] is not item and _depends(difference, applied, consumer):
+        for consumer in look_up(self._index.objects_by_mention, names):
+            if consumer[1] is not item and _affects_consumer(difference, applied, consumer):
                 yield _possible_difference(difference, consumer)
+
         if keys:  # Flux may substitute them through a Kustomization that is not in this tree
-            for consumer, text in self._unfilled:
+            for consumer, text in self._index.objects_with_variables:
                 if _uses_variables(text, keys):
                     yield _possible_difference(difference, consumer)
-        if self._has_foreign_manifests and names.isdisjoint(self._mentioned_at_all):
+        if self._index.has_unrendered_manifests and names.isdisjoint(self._index.all_mentions):
             yield doubt_about(difference, f"{difference.verb}, and manifests that are not rendered may use it")
 
     def _follow_into_applier(
         self, difference: Difference, applied: Applied, applier: Applier, keys: set[str] | None
     ) -> Effects:
+        """Yield the effects on an applier that takes Flux variables or Helm values from the changed object.
+
+        `keys` are the object's changed keys, or None if any key may have changed.
+        """
         owner, item = applied
         if self._has_local_namesake(applier, applied):
             return
-        if why := unrendered(self._tree, applier):
-            yield self._doubt(difference, applier, f"and {why}")
+        if reason := unrendered(self._tree, applier):
+            yield self._applier_doubt(difference, applier, f"and {reason}")
             return
-        is_of_another_home = bool(owner.home and applier.home) and owner.home != applier.home
+
+        is_in_other_cluster = bool(owner.home and applier.home) and owner.home != applier.home
         for entry, source in supplied_to(applier):
-            if entry.text("name") not in _names(item):
+            if entry.text("name") not in known_names(item):
                 continue
-            if source and is_of_another_home:  # the applier's management cluster has its own object of that name
+            if source and is_in_other_cluster:  # the applier's management cluster has its own object of that name
                 continue
             is_rendered = not difference.blind and _is_rendered_with(source, item)
             if not has_chart(applier):
                 for user in _users_of_variables(applier, keys, is_substituted=is_rendered):
                     yield _possible_difference(difference, (applier, user))
             elif not is_rendered:
-                yield self._doubt(difference, applier, "and the chart was not rendered with it")
+                yield self._applier_doubt(difference, applier, "and the chart was not rendered with it")
 
-    def _doubt(self, difference: Difference, applier: Applier, why: str) -> Doubt:
+    def _applier_doubt(self, difference: Difference, applier: Applier, reason: str) -> Doubt:
         assert applier.by
-        text = f"its {_cause(difference)}, {why}"
+        text = f"its {_describe_cause(difference)}, {reason}"
         return Doubt(applier.label, applier.by.place(), text, difference.files, sides=[(self._tree, applier)])
 
     def _has_local_namesake(self, applier: Applier, applied: Applied) -> bool:
@@ -183,7 +198,7 @@ class Consumers:
         If the applier's namespace has none, a controller may copy the changed object there.
         """
         assert applier.by
-        item = applied[1]
+        _, item = applied
         if same_namespace(namespace_of(applied), applier.by.namespace):
             return False
         for namesake in self._tree.around(applier, name_of).get(item.name, ()):
@@ -191,85 +206,8 @@ class Consumers:
                 return True
         return False
 
-    def _index(
-        self, is_wanted: Callable[[Object], bool], names_of: Callable[[Object], set[str]]
-    ) -> dict[str, list[Applied]]:
-        index: dict[str, list[Applied]] = {}
-        for applier, item in self._tree.applied:
-            if is_wanted(item):
-                for name in names_of(item):
-                    index.setdefault(name, []).append((applier, item))
-        return index
 
-    @cached_property
-    def _mentions(self) -> dict[str, list[Applied]]:
-        return self._index(_passes_changes_on, _strings)
-
-    @cached_property
-    def _workloads(self) -> dict[str, list[Applied]]:
-        return self._index(_is_workload, _strings)
-
-    @cached_property
-    def _data(self) -> dict[str, list[Applied]]:
-        return self._index(lambda item: role_of(item) is Role.DATA, _names)
-
-    @cached_property
-    def _appliers(self) -> dict[str, list[Applier]]:
-        index: dict[str, list[Applier]] = {}
-        for applier in self._tree.appliers:
-            if applier.by:
-                for name in _strings(applier.by):
-                    index.setdefault(name, []).append(applier)
-        return index
-
-    @cached_property
-    def _mentioned_at_all(self) -> set[str]:
-        names = set()
-        for _, item in self._tree.applied:
-            names |= _strings(item)
-        return names
-
-    @cached_property
-    def _unfilled(self) -> list[tuple[Applied, str]]:
-        """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
-        unfilled = []
-        for applier, item in self._tree.applied:
-            if applier.by_flux or role_of(item) is Role.APPLICATION:
-                continue
-            text = repr(item.root.plain())
-            if "${" in text:
-                unfilled.append(((applier, item), text))
-        return unfilled
-
-    @cached_property
-    def _has_foreign_manifests(self) -> bool:
-        """Whether the tree applies manifests that were not read, and that may therefore refer to any object.
-
-        A remote chart does not count as such, because it takes its input from its values.
-        """
-        for applier in self._tree.appliers:
-            if any(build.remote for build in applier.builds):
-                return True
-        return any(not part.is_chart for part in self._tree.elsewhere) or brings_appliers(self._tree)
-
-
-def _is_workload(item: Object) -> bool:
-    return (item.group in ("apps", "batch") or item.kind == "Pod") and role_of(item) is Role.APPLICATION
-
-
-def _passes_changes_on(item: Object) -> bool:
-    if item.kind in ("ConfigMap", "Secret"):  # they refer to nothing
-        return False
-    # Other appliers have their own index. An ApplicationSet may read a ConfigMap that its Applications do not name.
-    return role_of(item) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN) or item.kind == "ApplicationSet"
-
-
-def _look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
-    for name in sorted(names):
-        yield from index.get(name, ())
-
-
-def _neighbours(applied: Applied, candidates: Iterable[Applied]) -> list[Applied]:
+def _filter_same_namespace(applied: Applied, candidates: Iterable[Applied]) -> list[Applied]:
     return [other for other in candidates if same_namespace(namespace_of(applied), namespace_of(other))]
 
 
@@ -281,31 +219,15 @@ def _users_of_variables(applier: Applier, keys: set[str] | None, *, is_substitut
     return [item for item in applier.objects if keys and _uses_variables(repr(item.root.plain()), keys)]
 
 
-def _strings(item: Object) -> set[str]:
-    """Return the strings by which an object may name another one."""
-    return {
-        value for path, value in leaves(item.root) if isinstance(value, str) and path[0] not in ("metadata", "kind")
-    }
-
-
-def _names(item: Object) -> set[str]:
-    """Return the object's name, those that it had before kustomize renamed it, and that of the Secret that it makes."""
-    names = {item.name, item.name.removesuffix(HASHED)}
-    names.update(name for _, name in item.names)
-    names.add(item.root.text("spec", "target", "name"))  # of an ExternalSecret
-    names.add(item.root.text("spec", "template", "metadata", "name"))  # of a SealedSecret
-    return names - {""}
-
-
 def _changed_keys(difference: Difference) -> set[str] | None:
     """Return the keys whose values differ, or None if any may. SOPS keeps the ciphertext of an unchanged value."""
     if difference.blind or difference.item.kind not in ("ConfigMap", "Secret"):
         return None
     if difference.is_edit:
         new, old = difference.versions
-        return {str(path[1]) for path in edits(new.root, old.root) if path[0] in _DATA and len(path) > 1}
+        return {str(path[1]) for path in edits(new.root, old.root) if path[0] in _DATA_FIELDS and len(path) > 1}
     keys: set[str] = set()
-    for field in _DATA:
+    for field in _DATA_FIELDS:
         keys.update(difference.item.root.entries(field))
     return keys or None  # a controller may fill an empty one
 
@@ -315,10 +237,11 @@ def _are_health_checks(keys: set[str] | None) -> bool:
 
 
 def _uses_variables(text: str, keys: set[str] | None) -> bool:
+    """Return whether the text has a `${NAME}` variable for one of `keys`. If `keys` is None, any variable counts."""
     return any(keys is None or name in keys for name in re.findall(r"\$\{#?(\w+)", text))
 
 
-def _refers(applier: Applier, source: Object) -> bool:
+def _refers_to_source(applier: Applier, source: Object) -> bool:
     assert applier.by
     for path in (("sourceRef",), ("chartRef",), ("chart", "spec", "sourceRef")):
         reference = applier.by.root.at("spec", *path)
@@ -328,20 +251,23 @@ def _refers(applier: Applier, source: Object) -> bool:
 
 
 def _is_rendered_with(source: Object | None, item: Object) -> bool:
+    """Return whether `source`, from which the build took its values, is a ConfigMap with the same data as `item`."""
     if source is None or source.kind != item.kind or item.kind != "ConfigMap":  # a build reads no Secret
         return False
     absent = Node(None, item.root.place)
     return is_same(source.root.at("data") or absent, item.root.at("data") or absent)
 
 
-def _depends(difference: Difference, applied: Applied, consumer: Applied) -> bool:
+def _affects_consumer(difference: Difference, applied: Applied, consumer: Applied) -> bool:
     """Return whether the change affects `consumer`, an object that mentions the changed object's name."""
-    item, user = applied[1], consumer[1]
+    _, item = applied
+    _, user = consumer
     role = role_of(user)
     if role is Role.DATA:  # an ExternalSecret depends on its store
         return item.kind.endswith("Store")
     if role is not Role.MACHINE:
         return role is not Role.SOURCE  # credentials do not change what a source has
+
     if item.name.endswith(HASHED):  # its name follows its content, and kustomize may rewrite references
         return True
     if difference.before is None:  # no machine was made with it
@@ -359,15 +285,16 @@ def _names_of_other_kinds(item: Object) -> set[str]:
         if not isinstance(value, str) or path[0] == "metadata":
             continue
         kind = item.root.text(*path[:-1], "kind") if len(path) > 1 else ""
-        if kind in ("", "ConfigMap", "Secret") and _NAMING_OTHERS.isdisjoint(path):
+        if kind in ("", "ConfigMap", "Secret") and _NON_DATA_REFERENCES.isdisjoint(path):
             possible_references.add(value)
         else:
             other_names.add(value)
     return other_names - possible_references
 
 
-def _cause(difference: Difference) -> str:
-    return f"{difference.item} {'may have changed' if difference.blind else difference.verb}".replace(HASHED, "")
+def _describe_cause(difference: Difference) -> str:
+    verb = "may have changed" if difference.blind else difference.verb
+    return f"{difference.item} {verb}".replace(HASHED, "")
 
 
 def _possible_difference(difference: Difference, consumer: Applied) -> Difference:

@@ -6,7 +6,7 @@ becomes a `Doubt`, so that `plan` says "cannot tell" instead of "no machine is r
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
@@ -50,8 +50,8 @@ class Machines:
 
     after: Tree
     before: Tree
-    rolled: Mapping[Place, Sequence[Change]]
-    removed: Mapping[Place, Sequence[Removal]]
+    rolled: dict[Place, list[Change]]
+    removed: dict[Place, list[Removal]]
     losses: Sequence[Loss]
 
     def doubts(self, difference: Difference) -> Iterator[Doubt]:

@@ -1,0 +1,126 @@
+"""Index the objects of one commit by the names that they mention.
+
+To follow a change of the ConfigMap `versions`, `plan` must find everything that refers to that ConfigMap. A custom
+resource can have a reference in any field, so every string outside `metadata` and `kind` counts as a mention. An
+applier is an Argo CD Application, a Flux object or a folder that applies manifests.
+"""
+
+from collections.abc import Callable, Iterator
+from functools import cached_property
+from typing import TypeVar
+
+from workflows.plan.accounting.fields import leaves
+from workflows.plan.accounting.kinds import Role, role_of
+from workflows.verify.appliers.model import Applier
+from workflows.verify.kustomize.generators import HASHED
+from workflows.verify.objects import Object
+from workflows.verify.tree import Applied, Tree, brings_appliers
+
+T = TypeVar("T")
+
+
+class MentionIndex:
+    """Lookup tables for the objects and appliers of one commit. Each table is built on first use."""
+
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+
+    def _index_objects(
+        self, is_wanted: Callable[[Object], bool], names_of: Callable[[Object], set[str]]
+    ) -> dict[str, list[Applied]]:
+        """List each object that passes `is_wanted` under every name that `names_of` returns for it."""
+        index: dict[str, list[Applied]] = {}
+        for applier, item in self._tree.applied:
+            if is_wanted(item):
+                for name in names_of(item):
+                    index.setdefault(name, []).append((applier, item))
+        return index
+
+    @cached_property
+    def objects_by_mention(self) -> dict[str, list[Applied]]:
+        """The objects through which a change could reach a machine, by each name that they mention."""
+        return self._index_objects(_can_propagate_change, mentioned_names)
+
+    @cached_property
+    def workloads_by_mention(self) -> dict[str, list[Applied]]:
+        return self._index_objects(is_workload, mentioned_names)
+
+    @cached_property
+    def data_by_name(self) -> dict[str, list[Applied]]:
+        """The ConfigMaps, the Secrets and the objects that generate Secrets, by each of their own names."""
+        return self._index_objects(lambda item: role_of(item) is Role.DATA, known_names)
+
+    @cached_property
+    def appliers_by_mention(self) -> dict[str, list[Applier]]:
+        """The appliers, by each name that their own manifest mentions."""
+        index: dict[str, list[Applier]] = {}
+        for applier in self._tree.appliers:
+            if applier.by:
+                for name in mentioned_names(applier.by):
+                    index.setdefault(name, []).append(applier)
+        return index
+
+    @cached_property
+    def all_mentions(self) -> set[str]:
+        names = set()
+        for _, item in self._tree.applied:
+            names |= mentioned_names(item)
+        return names
+
+    @cached_property
+    def objects_with_variables(self) -> list[tuple[Applied, str]]:
+        """Return the objects that have a variable but no known Flux Kustomization, each with its text."""
+        unfilled = []
+        for applier, item in self._tree.applied:
+            if applier.by_flux or role_of(item) is Role.APPLICATION:
+                continue
+            text = repr(item.root.plain())
+            if "${" in text:
+                unfilled.append(((applier, item), text))
+        return unfilled
+
+    @cached_property
+    def has_unrendered_manifests(self) -> bool:
+        """Whether the tree applies manifests that were not read, and that may therefore refer to any object.
+
+        A remote chart does not count as such, because it takes its input from its values.
+        """
+        for applier in self._tree.appliers:
+            if any(build.remote for build in applier.builds):
+                return True
+        return any(not part.is_chart for part in self._tree.elsewhere) or brings_appliers(self._tree)
+
+
+def is_workload(item: Object) -> bool:
+    """Return whether the object runs the pods of an application, as a Deployment or a Job does."""
+    return (item.group in ("apps", "batch") or item.kind == "Pod") and role_of(item) is Role.APPLICATION
+
+
+def _can_propagate_change(item: Object) -> bool:
+    """Return whether a change of something that the object refers to could affect machines through the object."""
+    if item.kind in ("ConfigMap", "Secret"):  # they refer to nothing
+        return False
+    # Other appliers have their own index. An ApplicationSet may read a ConfigMap that its Applications do not name.
+    return role_of(item) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN) or item.kind == "ApplicationSet"
+
+
+def look_up(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
+    """Yield the entries of all these names, in a stable order."""
+    for name in sorted(names):
+        yield from index.get(name, ())
+
+
+def mentioned_names(item: Object) -> set[str]:
+    """Return the strings by which an object may name another one."""
+    return {
+        value for path, value in leaves(item.root) if isinstance(value, str) and path[0] not in ("metadata", "kind")
+    }
+
+
+def known_names(item: Object) -> set[str]:
+    """Return the object's name, those that it had before kustomize renamed it, and that of the Secret that it makes."""
+    names = {item.name, item.name.removesuffix(HASHED)}
+    names.update(name for _, name in item.names)
+    names.add(item.root.text("spec", "target", "name"))  # of an ExternalSecret
+    names.add(item.root.text("spec", "template", "metadata", "name"))  # of a SealedSecret
+    return names - {""}
