@@ -27,13 +27,13 @@ from workflows.terminal.problem import Problem
 
 @dataclass(frozen=True, slots=True)
 class Review:
-    """The result of testing one account. It passed if `fault` and `unknown` are both empty."""
+    """The result of testing one account. It passed if both messages are empty."""
 
     account: Account
     fault: str = ""
     """Why runs cannot use the account."""
     unknown: str = ""
-    """Why it could not be reviewed."""
+    """The error that prevented the review, such as an unreachable workload cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +68,7 @@ def unconnected(client: Client, site: Site) -> list[Cluster]:
 
 
 def _review_cluster(secrets: Secrets, site: Site, cluster: Cluster) -> Access:
+    """Read the cluster's kubeconfigs from their Secrets, and review the account of each."""
     key = talosconfig_key(cluster.namespace, cluster.name)
     try:
         connected = bool(secrets(KUBECONFIGS, connected_key(cluster.namespace, cluster.name)))
@@ -75,20 +76,26 @@ def _review_cluster(secrets: Secrets, site: Site, cluster: Cluster) -> Access:
         kubeconfigs = {account: secrets(account.secret, key) for account in accounts}
     except KubeError as error:
         return Access(cluster, unknown=str(error))
+
     reviews = [_review_account(account, kubeconfig) for account, kubeconfig in kubeconfigs.items()]
     return Access(cluster, connected, tuple(reviews))
 
 
 def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterator[Account]:
-    """Yield the accounts that runs use. They read no heartbeats until the cluster is connected."""
-    reader, *others = accounts_of(site, cluster)
+    """Yield the accounts that runs use, each with the rights that it needs.
+
+    Runs read Node heartbeats only from a connected cluster. Until then, the read-only account does not need that right,
+    and is skipped if it needs no other.
+    """
+    reader, *other_accounts = accounts_of(site, cluster)
     grants = tuple(grant for grant in reader.grants if connected or grant not in HEARTBEATS)
     if grants:
         yield replace(reader, grants=grants)
-    yield from others
+    yield from other_accounts
 
 
 def _review_account(account: Account, kubeconfig: bytes | None) -> Review:
+    """Log in with the kubeconfig, and check the account's rights. The read-only account must be unable to write."""
     if not kubeconfig:
         return Review(account, fault="is missing")
     try:
@@ -100,4 +107,5 @@ def _review_account(account: Account, kubeconfig: bytes | None) -> Review:
         return Review(account, fault=f"is unusable: {error}")
     except KubeError as error:
         return Review(account, unknown=str(error))
+
     return Review(account, fault=f"may not {'; '.join(missing)}" if missing else "")

@@ -58,7 +58,7 @@ from workflows.verify.appliers.argo_cds import SETTINGS
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One requirement of an installation, and the function `find` that yields its result rows."""
+    """One requirement of an installation, and the function that verifies it."""
 
     name: str
     expected: str
@@ -69,9 +69,12 @@ class Check:
     settles: bool = False
     """Whether the check may fail just after an installation, until a cache is filled or a pod has started."""
     is_prerequisite: bool = False
-    """Whether it concerns what must be there before an installation. It may only use what `collect.read` returns."""
+    """Whether the requirement must be met before an installation, so that `init` and `install` check it too.
+
+    Such a check may only use the stored objects, because no probe has been sent and no permission reviewed by then.
+    """
     beforehand: Callable[[Facts], Iterator[Row]] | None = None
-    """The part of `find` that is a prerequisite, if the rest concerns the installed objects."""
+    """The function to run before an installation, if only a part of the requirement is a prerequisite."""
 
 
 def _check_accounts(facts: Facts) -> Iterator[Row]:
@@ -80,6 +83,7 @@ def _check_accounts(facts: Facts) -> Iterator[Row]:
 
 
 def _check_template(facts: Facts) -> Iterator[Row]:
+    """Compare the applied WorkflowTemplate and ConfigMaps with the export, and check the hooks' `templateRef`s."""
     try:
         # A `customize` function can change any part of the template, and may refer to the hooks' templates. So the
         # user's code is imported only if there is such a function.
@@ -88,11 +92,14 @@ def _check_template(facts: Facts) -> Iterator[Row]:
         yield bad(f"the WorkflowTemplate cannot be built: {error}", "capi-rollout export")
     else:
         yield from installed.template(facts, exported)
-    yield from installed.config_maps(facts, [*settings.semaphore(facts.site), *settings.config_maps(facts.site)])
+
+    config_maps = [*settings.semaphore(facts.site), *settings.config_maps(facts.site)]
+    yield from installed.config_maps(facts, config_maps)
     yield from referenced.templates(facts)
 
 
 def _check_gate_provider(facts: Facts) -> Iterator[Row]:
+    """Check that the gate holds each enforced cluster's provider, and warn of old providers in watch mode."""
     watch_mode_rows = list(providers.of_watched_clusters(facts))
     if facts.site.enforced or not watch_mode_rows:
         yield from gate.if_enforced(providers.gateable)(facts)
@@ -100,257 +107,282 @@ def _check_gate_provider(facts: Facts) -> Iterator[Row]:
 
 
 NOTHING_TO_CHECK = unknown("found nothing to check")
-_DEPLOYMENTS = "kubectl get deployments -A -o wide"
+_LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 CHECKS = (
     Check(
-        "context",
-        "every program uses the context that kubectl uses",
-        "kubectl config get-contexts",
-        around.context,
+        name="context",
+        expected="every program uses the context that kubectl uses",
+        look="kubectl config get-contexts",
+        find=around.context,
         is_prerequisite=True,
     ),
     Check(
-        "clusters",
-        "each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
-        f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
-        providers.clusters,
+        name="clusters",
+        expected="each Cluster in rollout.yaml exists, and its control plane is that of controlPlaneProvider",
+        look=f"kubectl get {CLUSTERS} -A -o custom-columns=NAME:.metadata.name,KIND:.spec.controlPlaneRef.kind",
+        find=providers.clusters,
         is_prerequisite=True,
     ),
     Check(
-        "cluster-api",
-        "Cluster API 1.11 or newer",
-        _DEPLOYMENTS,
-        programs.cluster_api,
+        name="cluster-api",
+        expected="Cluster API 1.11 or newer",
+        look=_LIST_DEPLOYMENTS,
+        find=programs.cluster_api,
         settles=True,
         is_prerequisite=True,
     ),
     Check(
-        "talos-providers",
-        "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs",
-        f"kubectl api-resources --api-group {CONTROL_PLANE}",
-        providers.talos,
+        name="talos-providers",
+        expected=(
+            "with Talos: the providers serve the API version of controlPlaneProvider; talosctl is not newer than theirs"
+        ),
+        look=f"kubectl api-resources --api-group {CONTROL_PLANE}",
+        find=providers.talos,
         is_prerequisite=True,
     ),
     Check(
-        "gates",
-        "feature gates: if a control-plane provider enables InPlaceUpdates, Cluster API enables it too; "
-        "with `storage`, InPlaceUpdates is a warning",
-        _DEPLOYMENTS,
-        programs.gates,
+        name="gates",
+        expected=(
+            "feature gates: if a control-plane provider enables InPlaceUpdates, Cluster API enables it too; "
+            "with `storage`, InPlaceUpdates is a warning"
+        ),
+        look=_LIST_DEPLOYMENTS,
+        find=programs.gates,
         is_prerequisite=True,
     ),
     Check(
-        "namespaces",
-        "the namespaces of the runs, the EventBus and the Clusters exist",
-        "kubectl get namespaces",
-        installed.namespaces,
+        name="namespaces",
+        expected="the namespaces of the runs, the EventBus and the Clusters exist",
+        look="kubectl get namespaces",
+        find=installed.namespaces,
         is_prerequisite=True,
     ),
     Check(
-        "argo-workflows",
-        f"Argo Workflows {', '.join(map(dotted, programs.ARGO_RELEASES))} or a later patch, serving "
-        "argo.namespace and argo.instanceID; a newer minor release is a warning",
-        _DEPLOYMENTS,
-        argo.controller,
+        name="argo-workflows",
+        expected=(
+            f"Argo Workflows {', '.join(map(dotted, programs.ARGO_RELEASES))} or a later patch, serving "
+            "argo.namespace and argo.instanceID; a newer minor release is a warning"
+        ),
+        look=_LIST_DEPLOYMENTS,
+        find=argo.controller,
         is_prerequisite=True,
     ),
     Check(
-        "argo-instance",
-        "the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
-        f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
-        argo.labels,
+        name="argo-instance",
+        expected="the applied WorkflowTemplate, Sensor and CronWorkflow carry argo.instanceID",
+        look=f"kubectl get {WORKFLOW_TEMPLATES},{CRON_WORKFLOWS} -A -L {INSTANCE_LABEL}",
+        find=argo.labels,
     ),
     Check(
-        "argo-defaults",
-        "no setting of the workflow controller changes an outcome or shortens retention",
-        _DEPLOYMENTS,
-        argo_defaults.defaults,
+        name="argo-defaults",
+        expected="no setting of the workflow controller changes an outcome or shortens retention",
+        look=_LIST_DEPLOYMENTS,
+        find=argo_defaults.defaults,
         is_prerequisite=True,
     ),
     Check(
-        "pod-security",
-        "Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
-        f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
-        pod_security.admitted,
+        name="pod-security",
+        expected="Argo's executor and a generated EventBus meet Pod Security `restricted`, if their namespace has it",
+        look=f"kubectl get namespaces -L {pod_security.LABEL}/enforce",
+        find=pod_security.admitted,
         is_prerequisite=True,
     ),
     Check(
-        "argo-events",
-        "Argo Events 1.9.6 or newer, or events.enabled: false",
-        _DEPLOYMENTS,
-        programs.argo_events,
+        name="argo-events",
+        expected="Argo Events 1.9.6 or newer, or events.enabled: false",
+        look=_LIST_DEPLOYMENTS,
+        find=programs.argo_events,
         is_prerequisite=True,
     ),
     Check(
-        "health-override",
-        "Argo CD does not wait for MachineDeployments",
-        f"kubectl get configmaps -A --field-selector metadata.name={SETTINGS}",
-        around.health_override,
+        name="health-override",
+        expected="Argo CD does not wait for MachineDeployments",
+        look=f"kubectl get configmaps -A --field-selector metadata.name={SETTINGS}",
+        find=around.health_override,
         is_prerequisite=True,
     ),
     Check(
-        "accounts",
-        "each ServiceAccount exists and has the permissions of the exported Roles",
-        "kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
-        _check_accounts,
+        name="accounts",
+        expected="each ServiceAccount exists and has the permissions of the exported Roles",
+        look="kubectl get rolebindings -A -l app.kubernetes.io/part-of=capi-rollout",
+        find=_check_accounts,
         settles=True,
     ),
     Check(
-        "template",
-        "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
-        "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts",
-        f"kubectl get {WORKFLOW_TEMPLATES} -A",
-        _check_template,
+        name="template",
+        expected=(
+            "the WorkflowTemplate and its ConfigMaps match what this release exports from rollout.yaml; "
+            "each `templateRef` hook exists and uses none of the orchestrator's ServiceAccounts"
+        ),
+        look=f"kubectl get {WORKFLOW_TEMPLATES} -A",
+        find=_check_template,
         beforehand=referenced.templates,
     ),
     Check(
-        "admission-gate",
-        "enforce mode: Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect",
-        "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
-        gate.if_enforced(gate.policy, gate.namespace_label, gate.runs_grant, gate.live),
+        name="admission-gate",
+        expected=(
+            "enforce mode: Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect"
+        ),
+        look="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
+        find=gate.if_enforced(gate.policy, gate.namespace_label, gate.runs_grant, gate.live),
         settles=True,
     ),
     Check(
-        "gate-provider",
-        "enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
-        _DEPLOYMENTS,
-        _check_gate_provider,
+        name="gate-provider",
+        expected="enforce mode: the gate holds the provider's release, or its ServiceAccount and hook",
+        look=_LIST_DEPLOYMENTS,
+        find=_check_gate_provider,
         is_prerequisite=True,
     ),
     Check(
-        "protect",
-        "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
-        "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool",
-        "kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
-        protection.pools,
+        name="protect",
+        expected=(
+            "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
+            "with `strict`, no autoscaler or MachineHealthCheck acts on a held pool"
+        ),
+        look="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
+        find=protection.pools,
         beforehand=protection.prerequisites,
         settles=True,
     ),
     Check(
-        "gate-overrides",
-        "enforce mode: no override is open",
-        f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
-        gate.if_enforced(gate.overrides),
+        name="gate-overrides",
+        expected="enforce mode: no override is open",
+        look=f"kubectl get {ROLLOUT_PERMITS} -A -o wide",
+        find=gate.if_enforced(gate.overrides),
     ),
     Check(
-        "gate-leftovers",
-        "a cluster in watch mode has no binding",
-        "kubectl get validatingadmissionpolicybindings",
-        gate.leftovers,
+        name="gate-leftovers",
+        expected="a cluster in watch mode has no binding",
+        look="kubectl get validatingadmissionpolicybindings",
+        find=gate.leftovers,
         is_prerequisite=True,
     ),
     Check(
-        "sync-period",
-        "enforce mode, recommended: the core and kubeadm controllers run with --sync-period=1m, and syncPeriod matches",
-        _DEPLOYMENTS,
-        sync_period.controllers,
+        name="sync-period",
+        expected=(
+            "enforce mode, recommended: the core and kubeadm controllers run with --sync-period=1m, and"
+            " syncPeriod matches"
+        ),
+        look=_LIST_DEPLOYMENTS,
+        find=sync_period.controllers,
     ),
     Check(
-        "exempt",
-        "each MachineDeployment under `exempt` exists",
-        f"kubectl get {MACHINE_DEPLOYMENTS} -A",
-        exempt.pools,
+        name="exempt",
+        expected="each MachineDeployment under `exempt` exists",
+        look=f"kubectl get {MACHINE_DEPLOYMENTS} -A",
+        find=exempt.pools,
         is_prerequisite=True,
     ),
     Check(
-        "self-managed",
-        "in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
-        "kubectl describe nodes",
-        scheduling.self_managed,
+        name="self-managed",
+        expected="in a cluster that manages itself, neither Argo, a provider nor the steps are tied to one Node",
+        look="kubectl describe nodes",
+        find=scheduling.self_managed,
         is_prerequisite=True,
     ),
     Check(
-        "pull-secrets",
-        "each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
-        "kubectl get secrets -A",
-        image.pull_secrets,
+        name="pull-secrets",
+        expected="each Secret of podTemplate.imagePullSecrets exists, and holds a registry login",
+        look="kubectl get secrets -A",
+        find=image.pull_secrets,
         is_prerequisite=True,
     ),
-    Check("image", "a pod has run the step image", "kubectl get pods -A -o wide", image.has_run, settles=True),
     Check(
-        "trigger",
-        "EventBus, Sensor and EventSource are ready",
-        f"kubectl get {EVENT_BUSES},{SENSORS},{EVENT_SOURCES},pods -A",
-        trigger.parts,
+        name="image",
+        expected="a pod has run the step image",
+        look="kubectl get pods -A -o wide",
+        find=image.has_run,
         settles=True,
     ),
     Check(
-        "last-event",
-        "the latest change of each control plane has started its run",
-        f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
-        trigger.last_event,
+        name="trigger",
+        expected="EventBus, Sensor and EventSource are ready",
+        look=f"kubectl get {EVENT_BUSES},{SENSORS},{EVENT_SOURCES},pods -A",
+        find=trigger.parts,
         settles=True,
     ),
     Check(
-        "credentials",
-        "with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
-        "kubectl get secrets -A",
-        credentials.talosconfigs,
+        name="last-event",
+        expected="the latest change of each control plane has started its run",
+        look=f"kubectl get {WORKFLOWS} -A -l capi-rollout/cluster",
+        find=trigger.last_event,
+        settles=True,
+    ),
+    Check(
+        name="credentials",
+        expected="with remediation or hosts.rebootFreed: an os:operator talosconfig for each Cluster",
+        look="kubectl get secrets -A",
+        find=credentials.talosconfigs,
         is_prerequisite=True,
     ),
     Check(
-        "connection",
-        "enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
-        "kubectl get secrets -A -l capi-rollout/kubeconfigs",
-        connection.accounts,
+        name="connection",
+        expected="enforce mode: each cluster is connected, and its accounts have the rights that rollout.yaml needs",
+        look="kubectl get secrets -A -l capi-rollout/kubeconfigs",
+        find=connection.accounts,
     ),
     Check(
-        "volumes",
-        "`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
-        "capi-rollout plan",
-        volumes.accounted,
+        name="volumes",
+        expected="`storage` or `volumes` accounts for every bound volume (docs/storage.md)",
+        look="capi-rollout plan",
+        find=volumes.accounted,
     ),
     Check(
-        "workloads",
-        "enforce mode, recommended: preconditions.workloads is set, and the RolloutPermit CRD is new enough for it",
-        f"kubectl explain {ROLLOUT_PERMITS} --recursive",
-        workloads.comparison,
+        name="workloads",
+        expected=(
+            "enforce mode, recommended: preconditions.workloads is set, and the RolloutPermit CRD is new enough for it"
+        ),
+        look=f"kubectl explain {ROLLOUT_PERMITS} --recursive",
+        find=workloads.comparison,
     ),
     Check(
-        "undrained",
-        "with Sidero Labs' Talos provider: no application runs on the control plane, where PodDisruptionBudgets do "
-        "not apply and databases do not switch over",
-        "kubectl get pods -A -o wide",
-        undrained.applications,
+        name="undrained",
+        expected=(
+            "with Sidero Labs' Talos provider: no application runs on the control plane, where PodDisruptionBudgets do "
+            "not apply and databases do not switch over"
+        ),
+        look="kubectl get pods -A -o wide",
+        find=undrained.applications,
     ),
     Check(
-        "hooks",
-        "the Secrets of each hook exist, and its claims are bound",
-        "kubectl get secrets,persistentvolumeclaims -A",
-        hooks.claims_and_secrets,
+        name="hooks",
+        expected="the Secrets of each hook exist, and its claims are bound",
+        look="kubectl get secrets,persistentvolumeclaims -A",
+        find=hooks.claims_and_secrets,
         is_prerequisite=True,
     ),
     Check(
-        "health-checks",
-        "each of the `checks` passes now (docs/checks.md)",
-        "capi-rollout plan",
-        health.checks,
+        name="health-checks",
+        expected="each of the `checks` passes now (docs/checks.md)",
+        look="capi-rollout plan",
+        find=health.checks,
     ),
     Check(
-        "notify",
-        "somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
-        "kubectl get secrets -A",
-        around.receivers,
+        name="notify",
+        expected="somebody is notified about each cluster; the Secrets of notify and backstopPing have a URL",
+        look="kubectl get secrets -A",
+        find=around.receivers,
         is_prerequisite=True,
     ),
     Check(
-        "backstop",
-        "recommended: `backstop` is set, and its CronWorkflow is scheduled",
-        f"kubectl get {CRON_WORKFLOWS} -A",
-        unattended.backstop,
+        name="backstop",
+        expected="recommended: `backstop` is set, and its CronWorkflow is scheduled",
+        look=f"kubectl get {CRON_WORKFLOWS} -A",
+        find=unattended.backstop,
     ),
     Check(
-        "expiry",
-        "no Talos credential, workload kubeconfig or control-plane certificate expires within 14 days",
-        "kubectl get secrets -A",
-        unattended.expiries,
+        name="expiry",
+        expected="no Talos credential, workload kubeconfig or control-plane certificate expires within 14 days",
+        look="kubectl get secrets -A",
+        find=unattended.expiries,
     ),
     Check(
-        "runs",
-        "no stalled or suspended run blocks the next one",
-        f"kubectl get {WORKFLOWS},leases -A",
-        runs.blocking,
+        name="runs",
+        expected="no stalled or suspended run blocks the next one",
+        look=f"kubectl get {WORKFLOWS},leases -A",
+        find=runs.blocking,
         is_prerequisite=True,
     ),
 )

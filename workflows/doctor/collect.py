@@ -47,7 +47,10 @@ def look(client: Client, site: Site) -> Facts:
     facts = read(client, site)
     return replace(
         facts,
-        denied={account: _attempt(partial(_denied, client, site, account)) for account in expected.accounts(site)},
+        denied={
+            account: _result_or_error(partial(_find_missing_permissions, client, site, account))
+            for account in expected.accounts(site)
+        },
         access=access.review(client, site),
         volumes=volumes.surveys(client, site),
         undrained=undrained.surveys(client, facts),
@@ -65,26 +68,31 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
     client.served_version(LEASE)  # an unreachable server fails here once, and not in every check
     runs_namespace = site.argo.namespace
 
-    # Each round of requests depends on the answers to the one before it.
+    # The order matters: the Clusters name their control planes, the Deployments their ConfigMaps, and the
+    # WorkflowTemplates the claims and Secrets of hooks.
     clusters = _get_all(client, [Place(CLUSTER, cluster.namespace, cluster.name) for cluster in site.clusters])
     lists = {}
     for listing in (*queries.listings(site), *queries.control_plane_listings(site, clusters.values())):
-        lists[listing.kind, listing.namespace] = _attempt(partial(_list, client, listing))
+        lists[listing.kind, listing.namespace] = _result_or_error(partial(_list_objects, client, listing))
+
     config_maps = queries.controller_config_maps(lists[DEPLOYMENT, EVERYWHERE])
     objects = clusters | _get_all(client, [*queries.named_objects(site), *config_maps])
     if template:
         objects[Place(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)] = template
+
     needs = [need for _, need in expected.hook_needs(site, objects)]
     objects |= _get_all(client, [Place(need.kind, runs_namespace, need.name) for need in needs])
     if any(need.kind is CLAIM for need in needs):
-        lists[STORAGE_CLASS, EVERYWHERE] = _attempt(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
+        lists[STORAGE_CLASS, EVERYWHERE] = _result_or_error(partial(client.list, STORAGE_CLASS, EVERYWHERE, "", dict))
 
     facts = Facts(
         site=site,
         now=client.now(),
         context=client.connection.context,
         overruled=client.connection.overruled,
-        served={kind: _attempt(partial(client.served_version, kind)) for kind in queries.kinds_to_discover(site)},
+        served={
+            kind: _result_or_error(partial(client.served_version, kind)) for kind in queries.kinds_to_discover(site)
+        },
         single=objects,
         many=lists,
         denied={},
@@ -98,31 +106,34 @@ def read(client: Client, site: Site, template: Object | None = None) -> Facts:
 
 def _with_dependencies(client: Client, facts: Facts) -> Facts:
     """Add the ConfigMaps and volumes that could tie a controller to one Node."""
-    single = dict(facts.single)
+    objects = dict(facts.single)
     claims = []
     for deployment in dependencies(facts.all(DEPLOYMENT, EVERYWHERE)):
         with suppress(Malformed):  # the other Deployments are still checked
             for use in config_maps_of(deployment):
-                place = Place(CONFIG_MAP, text(deployment, "metadata", "namespace"), use.name)
-                if place not in single:
-                    single[place] = _attempt(partial(client.get, *place))
+                key = Place(CONFIG_MAP, text(deployment, "metadata", "namespace"), use.name)
+                if key not in objects:
+                    objects[key] = _result_or_error(partial(client.get, *key))
             claims += claims_of(deployment)
+
     if claims:
-        facts = replace(facts, local_volumes=_attempt(partial(local_volumes, client)))
-    return replace(facts, single=single)
+        facts = replace(facts, local_volumes=_result_or_error(partial(local_volumes, client)))
+    return replace(facts, single=objects)
 
 
-def _get_all(client: Client, places: Iterable[Place]) -> dict[Place, Object | KubeError]:
-    return {place: _attempt(partial(client.get, *place)) for place in dict.fromkeys(places)}
+def _get_all(client: Client, keys: Iterable[Place]) -> dict[Place, Object | KubeError]:
+    """Fetch each distinct object once, and return it or the error of its request."""
+    return {key: _result_or_error(partial(client.get, *key)) for key in dict.fromkeys(keys)}
 
 
-def _list(client: Client, listing: queries.Listing) -> list[Object]:
+def _list_objects(client: Client, listing: queries.Listing) -> list[Object]:
     """Return the objects with their `kind`, which the API server omits in lists of its built-in kinds."""
     kind, namespace, labels = listing
     return client.list(kind, namespace, labels, lambda resource: {"kind": kind.name} | resource)
 
 
 def _try_health_checks(client: Client, site: Site) -> tuple[Tried, ...]:
+    """Evaluate each health check of every enforced cluster once."""
     checks = []
     for cluster in site.enforced:
         checks += [(cluster.namespace, cluster.name, check) for check in checks_of(site, cluster)]
@@ -132,11 +143,12 @@ def _try_health_checks(client: Client, site: Site) -> tuple[Tried, ...]:
 def _prove_all(
     client: Client, clusters: Iterable[Cluster], prove_policy: Callable[[Client, str, str], Proof]
 ) -> dict[tuple[str, str], Proof | KubeError]:
+    """Probe an admission policy for each cluster, and return the results by namespace and name."""
     keys = [(cluster.namespace, cluster.name) for cluster in clusters]
-    return {key: _attempt(partial(prove_policy, client, *key)) for key in keys}
+    return {key: _result_or_error(partial(prove_policy, client, *key)) for key in keys}
 
 
-def _attempt(request: Callable[[], T]) -> T | KubeError:
+def _result_or_error(request: Callable[[], T]) -> T | KubeError:
     """Return the result or the error. `Facts` raises the error when a check needs that result."""
     try:
         return request()
@@ -144,7 +156,7 @@ def _attempt(request: Callable[[], T]) -> T | KubeError:
         return error
 
 
-def _denied(client: Client, site: Site, account: str) -> list[str]:
+def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
     """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
     reviewer = client.reviews_of(f"{rbac.namespace_of(site, account)}:{account}")
     missing: list[str] = []

@@ -34,14 +34,15 @@ def doctor(
 
     config = load_site(site or SITE)
     with management_cluster(kubeconfig, context) as client:
-        findings = list(examine(look(client, config)))
-    failed = marked(findings, Mark.BAD)
+        results = list(examine(look(client, config)))
+
+    failed_checks = marked(results, Mark.BAD)
     emit(
-        {"context": client.connection.context, "server": client.connection.server, "checks": document(findings)},
+        {"context": client.connection.context, "server": client.connection.server, "checks": document(results)},
         output,
-        table=coloured(lines(findings, readable_width())),
-        name="\n".join(failed),
+        table=coloured(lines(results, readable_width())),
+        name="\n".join(failed_checks),
     )
-    say(summary(findings))
-    if failed:
+    say(summary(results))
+    if failed_checks:
         raise typer.Exit(Exit.REFUSED)

@@ -11,7 +11,7 @@ from workflows.holding.deployments import container_of
 SIDERO = "sidero-controller-manager"
 PROVIDER_LABEL = "cluster.x-k8s.io/provider"
 """The label that clusterctl and the Cluster API Operator put on each provider's objects."""
-_IMAGES = (
+_IMAGE_PATTERNS = (
     "workflow-controller",
     r"cluster-api-[\w-]+",
     *(adapter.image for adapter in ADAPTERS),
@@ -28,6 +28,8 @@ _IMAGES = (
 
 
 class ConfigMapUse(NamedTuple):
+    """A ConfigMap, or one key of it, from which a container takes environment variables."""
+
     name: str
     key: str
     """Empty if the container takes every key."""
@@ -40,9 +42,9 @@ def dependencies(deployments: Iterable[Object]) -> list[Object]:
 
 def _is_dependency(deployment: Object) -> bool:
     if container_of(deployment, "argo-events"):
-        # Everybody's Sensors and EventSources run this image too, and own their Deployments.
+        # Every Sensor and EventSource runs this image too. Only the Argo Events controller's Deployment has no owner.
         return controller(deployment) is None
-    return bool(label(deployment, PROVIDER_LABEL)) or any(container_of(deployment, image) for image in _IMAGES)
+    return bool(label(deployment, PROVIDER_LABEL)) or any(container_of(deployment, image) for image in _IMAGE_PATTERNS)
 
 
 def pod_spec(deployment: Object) -> Object:

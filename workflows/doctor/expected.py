@@ -22,7 +22,7 @@ from workflows.doctor.kinds import (
 )
 from workflows.manifests import rbac
 from workflows.manifests.hook_needs import Need, needs_of
-from workflows.sensor import NAME as TRIGGER
+from workflows.sensor import NAME as TRIGGER_NAME
 from workflows.sensor import names
 from workflows.site import Site
 from workflows.site.storage_expansion import StorageHook
@@ -58,7 +58,7 @@ def trigger_parts(site: Site) -> list[tuple[Kind, str]]:
 
     The default Sensor and EventSource are always included, even if `export` does not generate them.
     """
-    parts = dict.fromkeys([(SENSOR.name, TRIGGER), *names(site), (EVENT_SOURCE.name, TRIGGER)])
+    parts = dict.fromkeys([(SENSOR.name, TRIGGER_NAME), *names(site), (EVENT_SOURCE.name, TRIGGER_NAME)])
     return [(SENSOR if kind == SENSOR.name else EVENT_SOURCE, name) for kind, name in parts]
 
 
@@ -78,15 +78,14 @@ def references(site: Site) -> dict[HookTemplate, str]:
     return hook_names
 
 
-def hook_needs(site: Site, single: Mapping[Place, Object | KubeError]) -> Iterator[tuple[str, Need]]:
+def hook_needs(site: Site, objects: Mapping[Place, Object | KubeError]) -> Iterator[tuple[str, Need]]:
     """Yield each hook's name with a claim or Secret that it needs.
 
-    They come from the applied templates, because `doctor` runs no hook code. Another check reports a missing template.
-
-    `single` holds the objects that `doctor` has read by name, or the error for each.
+    `objects` holds what `doctor` has read by name, or the error for each. The needs are taken from the applied
+    templates among them, because `doctor` runs no hook code. A missing template is skipped: another check reports it.
     """
     for template, hook in (_exported_hooks(site) | references(site)).items():
-        owner = single[template.owner]
+        owner = objects[template.owner]
         if isinstance(owner, KubeError):
             continue
         with suppress(Malformed):
@@ -106,6 +105,7 @@ def _exported_hooks(site: Site) -> dict[HookTemplate, str]:
 
 
 def _template_needs(owner: Object, name: str) -> Iterator[Need]:
+    """Yield the claims and Secrets that the named template of the WorkflowTemplate `owner` uses."""
     for template in items(owner, "spec", "templates"):
         if text(template, "name") == name:
             yield from needs_of(template)

@@ -28,12 +28,14 @@ T = TypeVar("T")
 class Facts:
     """The prefetched results of all of `doctor`'s queries.
 
-    Accessing one that was not made is a bug and raises KeyError.
+    A failed query is stored as its KubeError, which the methods raise when a check asks for that result. Asking for a
+    query that was never made is a bug, and raises KeyError.
     """
 
     site: Site
     now: datetime
     context: str
+    """The name of the kubeconfig context in use."""
     overruled: tuple[str, ...]
     """The `current-context` values of later files in $KUBECONFIG, which the first file overrides."""
     served: Mapping[Kind, str | KubeError]
@@ -50,13 +52,15 @@ class Facts:
     The test sends a dry-run write that an active policy rejects. Keyed by (namespace, name).
     """
     access: tuple[Access, ...] = ()
+    """For each workload cluster, whether it is connected and whether its accounts work."""
     awaited_secrets: frozenset[str] = frozenset()
     """During an installation, the Secrets that `connect` has yet to write."""
     volumes: Mapping[str, Survey | str] = field(default_factory=dict)
     """By NAMESPACE/NAME, the volumes that nothing accounts for, or why they could not be read."""
     health_checks: tuple[Tried, ...] = ()
+    """The current result of each configured health check."""
     protections: Mapping[tuple[str, str], Proof | KubeError] = field(default_factory=dict)
-    """Like `proofs`, for the policy of each Cluster that has `protect`."""
+    """For each Cluster that has `protect`, the result of testing that admission policy. Keyed by (namespace, name)."""
     undrained: Mapping[str, Undrained] = field(default_factory=dict)
     """What runs on the control-plane Nodes of each Cluster whose provider skips the drain, by NAMESPACE/NAME."""
     local_volumes: list[LocalVolume] | KubeError = field(default_factory=list)

@@ -27,7 +27,7 @@ EVERYWHERE = ""
 
 
 class Place(NamedTuple):
-    """Where to find one object."""
+    """The kind, namespace and name that identify one Kubernetes object."""
 
     kind: Kind
     namespace: str

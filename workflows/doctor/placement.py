@@ -11,9 +11,11 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 class Placement(NamedTuple):
+    """The Nodes on which a pod may run."""
+
     nodes: list[Object]
     limits: list[str]
-    """What excludes the other Nodes."""
+    """A description of each constraint that excludes other Nodes, such as "its nodeSelector"."""
 
 
 def placement_of(pod_spec: Object, nodes: list[Object]) -> Placement:
@@ -21,13 +23,14 @@ def placement_of(pod_spec: Object, nodes: list[Object]) -> Placement:
     # A pod with a nodeName bypasses the scheduler.
     if name := text(pod_spec, "nodeName"):
         return Placement([node for node in nodes if text(node, "metadata", "name") == name], ["its nodeName"])
-    limits = []
-    for limit, admits in _FILTERS.items():
+
+    constraints = []
+    for description, admits in _FILTERS.items():
         remaining = [node for node in nodes if admits(pod_spec, node)]
         if len(remaining) < len(nodes):
-            limits.append(limit)
+            constraints.append(description)
         nodes = remaining
-    return Placement(nodes, limits)
+    return Placement(nodes, constraints)
 
 
 def _matches_selector(pod_spec: Object, node: Object) -> bool:
@@ -67,3 +70,4 @@ _FILTERS: dict[str, Callable[[Object, Object], bool]] = {
     "Nodes that are cordoned or not Ready": _is_schedulable,
     "taints that it does not tolerate": _tolerates_taints,
 }
+"""The scheduler's filters by description. Each takes a pod spec and a Node, and returns whether the pod fits."""

@@ -10,7 +10,7 @@ from workflows.doctor.rows import Mark, Row
 from workflows.doctor.table import distinct, next_command
 from workflows.site import Site
 
-_IN_THE_NOTES = ("clusters", "gate-provider")
+_CHECKS_SHOWN_AS_NOTES = ("clusters", "gate-provider")
 """The checks whose warnings are omitted, because `init` and `install` print them as notes on each cluster."""
 
 
@@ -28,23 +28,25 @@ class Unmet:
 
 def unmet(facts: Facts) -> Unmet:
     """Run the checks that need nothing to be installed, and sort their problems by what the user must do."""
+    prerequisites = [check for check in CHECKS if check.is_prerequisite]
+    prerequisites += [replace(check, find=check.beforehand) for check in CHECKS if check.beforehand]
+
     upgrades = []
     warnings = []
     is_unsupported = False
-    prerequisites = [check for check in CHECKS if check.is_prerequisite]
-    prerequisites += [replace(check, find=check.beforehand) for check in CHECKS if check.beforehand]
     for check, row in distinct(examine(facts, prerequisites)):
         if row.mark is Mark.GOOD or row == NOTHING_TO_CHECK:
             continue
         if row.upgrade:
             upgrades.append(row.upgrade)
             is_unsupported |= row.mark is Mark.BAD
-        elif row.mark is Mark.BAD or check.name not in _IN_THE_NOTES:
+        elif row.mark is Mark.BAD or check.name not in _CHECKS_SHOWN_AS_NOTES:
             warnings.append(as_warning(check, row))
+
     if trigger.lacks_its_bus(facts):
         bus = f"EventBus {facts.site.trigger_namespace}/{facts.site.events.event_bus.name}"
         warnings.append(f"warning: {bus} does not exist, so commits start no runs. Next: {trigger.NAME_THE_BUS}")
-    return Unmet(tuple(dict.fromkeys(upgrades)), is_unsupported, tuple(warnings))
+    return Unmet(upgrades=tuple(dict.fromkeys(upgrades)), is_unsupported=is_unsupported, warnings=tuple(warnings))
 
 
 def as_warning(check: Check, row: Row) -> str:

@@ -24,11 +24,13 @@ def prove_gate(client: Client, namespace: str, name: str) -> Proof:
     proof = prove(client, namespace, name)
     if proof.state is not Liveness.LIVE:
         return proof
+
     expiry_proof = prove(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
     return Proof(Liveness.LIVE, expiry_proof.reason) if expiry_proof.state is Liveness.DOWN else proof
 
 
 def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
+    """Return why the installed policy would accept an expired permit, or None if it enforces expiries."""
     reason = enforcement(client, client, gate).no_expiry
     return PolicyProblem(reason) if reason else None
 
@@ -39,9 +41,10 @@ def prove_protection(client: Client, namespace: str, name: str) -> Proof:
 
 
 def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
-    """Send the write that the policy always rejects. Return None if it does."""
+    """Send a dry-run write that the `protect` policy must reject. Return None if it is rejected, else the problem."""
     if gate.missing:
         return PolicyProblem(gate.missing)
+
     body = with_status(gate, {"message": protection.PROBE})
     try:
         cluster.update_status(ROLLOUT_PERMIT, body["metadata"]["namespace"], body, dry_run=True)

@@ -67,18 +67,21 @@ def kinds_to_discover(site: Site) -> set[Kind]:
 def listings(site: Site) -> Iterator[Listing]:
     """Yield the list requests that follow from the config file alone."""
     yield Listing(DEPLOYMENT, EVERYWHERE)
-    yield Listing(CONFIG_MAP, EVERYWHERE, "app.kubernetes.io/part-of=argocd")  # Argo CD itself requires this label
+    # Argo CD itself requires this label on its ConfigMaps.
+    yield Listing(CONFIG_MAP, EVERYWHERE, labels="app.kubernetes.io/part-of=argocd")
     if site.max_concurrent_clusters or settings.are_separate(site):
-        yield Listing(CONFIG_MAP, site.argo.namespace, "app.kubernetes.io/part-of=capi-rollout")
+        yield Listing(CONFIG_MAP, site.argo.namespace, labels="app.kubernetes.io/part-of=capi-rollout")
+
     yield Listing(POD, site.argo.namespace)
     if site.events.enabled and site.trigger_namespace != site.argo.namespace:
         yield Listing(POD, site.trigger_namespace)
-    yield Listing(WORKFLOW, site.argo.namespace, "capi-rollout/cluster")
+    yield Listing(WORKFLOW, site.argo.namespace, labels="capi-rollout/cluster")
     yield from _cluster_api_listings(site)
     yield Listing(NODE, EVERYWHERE)
 
 
 def _cluster_api_listings(site: Site) -> Iterator[Listing]:
+    """Yield the requests for Machines, and for the other Cluster API kinds where a check needs them."""
     for namespace in site.namespaces:
         yield Listing(MACHINE, namespace)
     for namespace in {cluster.namespace for cluster in site.enforced}:
@@ -111,6 +114,7 @@ def named_objects(site: Site) -> Iterator[Place]:
     """Yield each object that `doctor` reads by its name."""
     for namespace in namespaces(site):
         yield Place(NAMESPACE, EVERYWHERE, namespace)
+
     for account in accounts(site):
         yield Place(SERVICE_ACCOUNT, rbac.namespace_of(site, account), account)
     for cluster in site.enforced:
@@ -121,11 +125,13 @@ def named_objects(site: Site) -> Iterator[Place]:
         yield Place(LEASE, cluster.namespace, lease_name(cluster.name))
     if site.enforced and site.preconditions.workloads:
         yield Place(CRD, EVERYWHERE, crd.NAME)
+
     yield from _gate_objects(site)
     yield from _run_objects(site)
 
 
 def _gate_objects(site: Site) -> Iterator[Place]:
+    """Yield the admission policies, bindings, RolloutPermits and Clusters that the gate and `protect` depend on."""
     # A cluster that is no longer in enforce mode may have bindings left over.
     for cluster in site.clusters:
         yield Place(BINDING, EVERYWHERE, binding_name(cluster.namespace, cluster.name))
@@ -136,6 +142,7 @@ def _gate_objects(site: Site) -> Iterator[Place]:
         for manifest in objects.protecting(site, namespace):
             kind = POLICY if manifest["kind"] == POLICY.name else BINDING
             yield Place(kind, EVERYWHERE, manifest["metadata"]["name"])
+
     yield from {Place(POLICY, EVERYWHERE, policy_name(cluster.namespace)) for cluster in site.enforced}
     for cluster in site.enforced:
         yield Place(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
@@ -146,22 +153,25 @@ def _gate_objects(site: Site) -> Iterator[Place]:
 
 def _run_objects(site: Site) -> Iterator[Place]:
     """Yield the templates, triggers and Secrets of runs."""
-    argo = site.argo.namespace
-    yield Place(WORKFLOW_TEMPLATE_KIND, argo, WORKFLOW_TEMPLATE)
+    runs_namespace = site.argo.namespace
+    yield Place(WORKFLOW_TEMPLATE_KIND, runs_namespace, WORKFLOW_TEMPLATE)
     for template in references(site):
         yield template.owner
+
     if site.events.enabled:
         yield Place(EVENT_BUS, site.trigger_namespace, site.events.event_bus.name)
         for kind, name in trigger_parts(site):
             yield Place(kind, site.trigger_namespace, name)
-    yield Place(CRON_WORKFLOW, argo, BACKSTOP)
+    yield Place(CRON_WORKFLOW, runs_namespace, BACKSTOP)
+
     kubeconfigs: set[str] = set()
     for cluster in site.clusters:
         kubeconfigs.update(backstop.kubeconfig_secrets(site, cluster))
-    for name in filter(None, (*backstop.talos_secrets(site), *kubeconfigs, *site.notify_secrets, site.backstop_ping)):
-        yield Place(SECRET, argo, name)
+    secret_names = (*backstop.talos_secrets(site), *kubeconfigs, *site.notify_secrets, site.backstop_ping)
+    for name in filter(None, secret_names):
+        yield Place(SECRET, runs_namespace, name)
     for secret in site.pod_template.image_pull_secrets:
-        yield Place(SECRET, argo, secret.name)
+        yield Place(SECRET, runs_namespace, secret.name)
 
 
 def controller_config_maps(deployments: list[Object] | KubeError) -> Iterator[Place]:

@@ -5,6 +5,8 @@ from enum import StrEnum
 
 
 class Mark(StrEnum):
+    """Whether a row is a pass, a failure or a warning. The values appear in the JSON output."""
+
     GOOD = "good"
     BAD = "bad"
     UNKNOWN = "unknown"
@@ -13,6 +15,8 @@ class Mark(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Row:
+    """One result of a check. A check can have several, such as one for each cluster."""
+
     mark: Mark
     seen: str
     """What the check observed."""
@@ -35,14 +39,17 @@ class Row:
 
 
 def good(seen: str) -> Row:
+    """Return a passing row that says what the check observed."""
     return Row(Mark.GOOD, seen)
 
 
 def bad(seen: str, next: str = "") -> Row:
+    """Return a row that makes `doctor` fail. `next` is the command that fixes or shows the problem."""
     return Row(Mark.BAD, seen, next)
 
 
 def unknown(seen: str, next: str = "") -> Row:
+    """Return a row that is shown as a warning, and does not change the exit code."""
     return Row(Mark.UNKNOWN, seen, next)
 
 

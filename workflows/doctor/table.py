@@ -23,12 +23,13 @@ Line = tuple[str, str]
 """One output line and its colour."""
 
 
-def lines(findings: Findings, width: int) -> Iterator[Line]:
+def lines(results: Findings, width: int) -> Iterator[Line]:
     """Yield the table's lines, wrapped to `width`. Commands are never wrapped, so that they can be copied."""
     previous_name = ""
-    for check, row in distinct(findings):
+    for check, row in distinct(results):
         name = "" if check.name == previous_name else check.name
         previous_name = check.name
+
         colour = COLOURS[row.mark]
         first, *rest = _wrap(row.seen, width)
         yield f"{SIGNS[row.mark]} {name:<{NAME_WIDTH}}  {first}", colour
@@ -39,8 +40,10 @@ def lines(findings: Findings, width: int) -> Iterator[Line]:
 
 
 def _advice_lines(check: Check, row: Row, width: int) -> Iterator[Line]:
+    """Yield the lines below a failure or warning: the requirement, and the command to run next."""
     for line in _wrap(f"expected: {check.expected}", width):
         yield MARGIN + line, ""
+
     commands = program.as_typed(next_command(check, row)).split("\n")
     # A long command moves to the left, so that the terminal need not wrap it.
     spare_columns = width - max(map(len, commands))
@@ -49,13 +52,14 @@ def _advice_lines(check: Check, row: Row, width: int) -> Iterator[Line]:
         yield margin + command, "cyan"
 
 
-def distinct(findings: Findings) -> Iterator[tuple[Check, Row]]:
+def distinct(results: Findings) -> Iterator[tuple[Check, Row]]:
     """Yield each row once, with the names of the clusters that it applies to."""
     clusters_by_row: dict[tuple[Check, Row], list[str]] = {}
-    for check, row in findings:
+    for check, row in results:
         clusters = clusters_by_row.setdefault((check, row.without_cluster()), [])
         if row.cluster:
             clusters.append(row.cluster)
+
     for (check, row), clusters in clusters_by_row.items():
         yield check, row.about(few(clusters, MAX_CLUSTERS)) if clusters else row
 
@@ -65,23 +69,26 @@ def _wrap(text: str, width: int) -> list[str]:
     return wrap(printable(text, MAX_MESSAGE), columns, break_long_words=False, break_on_hyphens=False)
 
 
-def marked(findings: Findings, mark: Mark) -> list[str]:
+def marked(results: Findings, mark: Mark) -> list[str]:
     """Return the names of the checks that have a row with this mark."""
-    return list(dict.fromkeys(check.name for check, row in findings if row.mark is mark))
+    return list(dict.fromkeys(check.name for check, row in results if row.mark is mark))
 
 
-def summary(findings: list[tuple[Check, Row]]) -> str:
-    names = {check.name for check, _ in findings}
-    failed = marked(findings, Mark.BAD)
-    unverified = marked(findings, Mark.UNKNOWN)
+def summary(results: list[tuple[Check, Row]]) -> str:
+    """Return the closing line, which counts the checks that failed or were not verified."""
+    names = {check.name for check, _ in results}
+    failed = marked(results, Mark.BAD)
+    unverified = marked(results, Mark.UNKNOWN)
     return f"{len(names)} checks: {len(failed)} failed, {len(unverified)} not verified"
 
 
 def next_command(check: Check, row: Row) -> str:
+    """Return the row's own command, or else the check's command for manual inspection."""
     return row.next or check.look
 
 
-def document(findings: Findings) -> list[dict[str, Any]]:
+def document(results: Findings) -> list[dict[str, Any]]:
+    """Return one entry per row, for JSON and YAML output."""
     return [
         {
             "check": check.name,
@@ -90,5 +97,5 @@ def document(findings: Findings) -> list[dict[str, Any]]:
             "expected": check.expected,
             "next": "" if row.mark is Mark.GOOD else next_command(check, row),
         }
-        for check, row in findings
+        for check, row in results
     ]

@@ -16,13 +16,13 @@ from workflows.site import Cluster
 
 
 def surveys(client: Client, facts: Facts) -> dict[str, Undrained]:
-    """Return the result for each such cluster, by NAMESPACE/NAME."""
+    """Return what runs on each control plane that has Sidero Labs' Talos provider, by the Cluster's NAMESPACE/NAME."""
     site = facts.site
     secrets = secrets_in(client, site.argo.namespace)
     try:
         self_managed = facts.self_managed_cluster()
     except KubeError:
-        self_managed = None  # the stored kubeconfig may still work
+        self_managed = None  # each cluster is then read with its stored kubeconfig
 
     def survey(cluster: Cluster) -> Undrained:
         workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)

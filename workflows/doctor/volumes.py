@@ -18,14 +18,17 @@ from workflows.site import Cluster, Site
 def surveys(client: Client, site: Site) -> dict[str, Survey | str]:
     """Return the result or the error for each cluster whose runs read its volumes, by NAMESPACE/NAME."""
     clusters = site.enforced if site.preconditions.local_volumes else ()
+    secrets = secrets_in(client, site.argo.namespace)
     with ThreadPoolExecutor(AT_ONCE) as threads:
-        results = threads.map(partial(_survey, secrets_in(client, site.argo.namespace), site), clusters)
+        results = threads.map(partial(_survey_cluster, secrets, site), clusters)
     return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}
 
 
-def _survey(secrets: Secrets, site: Site, cluster: Cluster) -> Survey | str:
+def _survey_cluster(secrets: Secrets, site: Site, cluster: Cluster) -> Survey | str:
+    """Return the cluster's volumes that the config file does not account for, or the message of the read error."""
     try:
-        with WorkloadCluster(cluster.namespace, cluster.name, secrets).session(KUBECONFIGS, SECONDS) as reader:
+        workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        with workload.session(KUBECONFIGS, SECONDS) as reader:
             return survey(reader, policy_of(site, cluster), pools_of(cluster))
     except (KubeError, OSError, Unusable, ValueError) as error:
         return str(error)

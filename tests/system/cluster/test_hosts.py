@@ -39,7 +39,7 @@ from tests.system.cluster.api import Object
 from tests.system.cluster.community import STRICT, TALOS_KINDS, Lab, crds_in
 from tests.system.cluster.crds import schemaless
 from tests.system.cluster.test_community import Modules, management
-from workflows.doctor.collect import _denied
+from workflows.doctor.collect import _find_missing_permissions
 from workflows.manifests import rbac
 from workflows.manifests.metadata import RUNNER
 from workflows.site import Site
@@ -173,12 +173,14 @@ def test_missing_cluster_role_binding_makes_the_hosts_precondition_unknown_and_d
     )
     lab.write(lab.rack())
     with closing(Client(connect(str(lab._kubeconfig)))) as admin:
-        assert _denied(admin, lab.site, RUNNER) == []
+        assert _find_missing_permissions(admin, lab.site, RUNNER) == []
         lab.must("DELETE", path_of(binding))
         try:
             until(lambda: lab.send("GET", servers, user=user), 403)
             assert [each.status for each in lab.outcomes()] == [Status.UNKNOWN] * 2
-            assert "list servers.metal.sidero.dev in all namespaces" in _denied(admin, lab.site, RUNNER)
+            assert "list servers.metal.sidero.dev in all namespaces" in _find_missing_permissions(
+                admin, lab.site, RUNNER
+            )
         finally:
             lab.apply(binding)
             until(lambda: lab.send("GET", servers, user=user), 200)

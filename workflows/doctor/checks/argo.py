@@ -26,26 +26,28 @@ from workflows.submission.workflow import APPLY
 EXPORT = "capi-rollout export"
 
 
-class _Starter(NamedTuple):
+class _WorkflowSource(NamedTuple):
     """An applied object from which Workflows are started."""
 
     owner: Object
     labelled: Object
-    """The part of it that carries the instance ID."""
+    """The manifest that carries the instance ID: the owner itself, or the Workflow inside a Sensor's trigger."""
     apply_command: str
 
 
 def controller(facts: Facts) -> Iterator[Row]:
     """Check the version and readiness of the controller that is responsible for the runs."""
-    served = facts.version(WORKFLOW)
+    served_version = facts.version(WORKFLOW)
     deployments = [candidate.deployment for candidate in responsible(facts)]
     if running(facts, IMAGE) and not deployments:
-        yield _none_responsible(facts)
+        yield _report_no_controller(facts)
         return
-    row = release(deployments, IMAGE, served)
-    ready = [describe(deployment) for deployment in deployments if _is_ready(deployment)]
-    if row.mark is Mark.GOOD and len(ready) > 1:
-        row = unknown(f"{' and '.join(ready)} all pick up the runs; separate controllers do not share mutexes")
+
+    row = release(deployments, IMAGE, served_version)
+    ready_names = [describe(deployment) for deployment in deployments if _is_ready(deployment)]
+    if row.mark is Mark.GOOD and len(ready_names) > 1:
+        row = unknown(f"{' and '.join(ready_names)} all pick up the runs; separate controllers do not share mutexes")
+
     # The warning about an untested release replaces a pass, but hides no other problem.
     warnings = list(_warn_if_untested(deployments[0])) if deployments else []
     if row.mark is not Mark.GOOD or not warnings:
@@ -53,14 +55,15 @@ def controller(facts: Facts) -> Iterator[Row]:
     yield from warnings
 
 
-def _none_responsible(facts: Facts) -> Row:
+def _report_no_controller(facts: Facts) -> Row:
+    """Return the failure that says why each running controller ignores the runs."""
     argo = facts.site.argo
-    wanted = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
+    run_settings = f"argo.namespace {argo.namespace} and {_describe_instance(argo.instance_id, 'argo.instanceID')}"
     reasons = [
         f"{describe(deployment)} {_why_it_ignores_runs(facts, deployment)}" for deployment in running(facts, IMAGE)
     ]
-    seen = f"no controller picks up runs with {wanted}: {'; '.join(reasons)}"
-    return bad(seen, f"edit argo in rollout.yaml, then {EXPORT}")
+    message = f"no controller picks up runs with {run_settings}: {'; '.join(reasons)}"
+    return bad(message, f"edit argo in rollout.yaml, then {EXPORT}")
 
 
 def _warn_if_untested(deployment: Object) -> Iterator[Row]:
@@ -68,8 +71,10 @@ def _warn_if_untested(deployment: Object) -> Iterator[Row]:
     version = version_of(deployment, IMAGE)
     tested = ARGO_RELEASES[-1][:2]
     if version and version[:2] > tested:
-        seen = f"{describe(deployment)} runs {dotted(version)}, but the newest tested release is {dotted(tested)}"
-        yield unknown(f"{seen}; upgrade capi-rollout, or first roll a cluster that you can spare", "capi-rollout drill")
+        message = f"{describe(deployment)} runs {dotted(version)}, but the newest tested release is {dotted(tested)}"
+        yield unknown(
+            f"{message}; upgrade capi-rollout, or first roll a cluster that you can spare", "capi-rollout drill"
+        )
 
 
 def responsible(facts: Facts) -> list[Controller]:
@@ -107,8 +112,11 @@ def _why_it_ignores_runs(facts: Facts, deployment: Object) -> str:
     namespace = managed_namespace(deployment) or _read_controller(facts, deployment).namespace
     if namespace not in ("", argo.namespace):
         return f"watches only namespace {namespace}"
+
     instance_id = _read_controller(facts, deployment).instance_id
-    return "" if instance_id == (argo.instance_id or "") else f"has {_describe_instance(instance_id, 'instanceID')}"
+    if instance_id != (argo.instance_id or ""):
+        return f"has {_describe_instance(instance_id, 'instanceID')}"
+    return ""
 
 
 def _describe_instance(instance_id: str | None, key: str) -> str:
@@ -118,28 +126,37 @@ def _describe_instance(instance_id: str | None, key: str) -> str:
 def labels(facts: Facts) -> Iterator[Row]:
     """Check that the applied WorkflowTemplate, Sensors and CronWorkflow carry the configured Argo instance ID."""
     configured = facts.site.argo.instance_id
-    wanted = _describe_instance(configured, "argo.instanceID")
-    starters = list(_starters(facts))
-    stale = []
-    for starter in starters:
-        applied = label(starter.labelled, INSTANCE_LABEL)
+    configured_text = _describe_instance(configured, "argo.instanceID")
+    sources = list(_find_workflow_sources(facts))
+    mismatches = []
+    for source in sources:
+        applied = label(source.labelled, INSTANCE_LABEL)
         if applied != configured:
-            seen = f"{describe(starter.owner)} has {_describe_instance(applied, 'instance ID')}, rollout.yaml {wanted}"
-            stale.append(bad(seen, f"{EXPORT} && {starter.apply_command}"))
-    yield from dict.fromkeys(stale)  # the triggers of one Sensor give the same row
-    if starters and not stale:
-        yield good(wanted)
+            applied_text = _describe_instance(applied, "instance ID")
+            message = f"{describe(source.owner)} has {applied_text}, rollout.yaml {configured_text}"
+            mismatches.append(bad(message, f"{EXPORT} && {source.apply_command}"))
+
+    yield from dict.fromkeys(mismatches)  # the triggers of one Sensor give the same row
+    if sources and not mismatches:
+        yield good(configured_text)
 
 
-def _starters(facts: Facts) -> Iterator[_Starter]:
+def _find_workflow_sources(facts: Facts) -> Iterator[_WorkflowSource]:
+    """Yield the applied WorkflowTemplate, each trigger of a Sensor, and the backstop's CronWorkflow."""
     site = facts.site
     if template := facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE):
-        yield _Starter(template, template, APPLY)
+        yield _WorkflowSource(owner=template, labelled=template, apply_command=APPLY)
+
     if site.events.enabled:
         sensor_names = [name for kind, name in trigger_parts(site) if kind is SENSOR]
         for name in sensor_names:
             sensor = facts.get(SENSOR, site.trigger_namespace, name) or {}
             for trigger in items(sensor, "spec", "triggers"):
-                yield _Starter(sensor, mapping(trigger, "template", "k8s", "source", "resource"), GRANT)
+                yield _WorkflowSource(
+                    owner=sensor,
+                    labelled=mapping(trigger, "template", "k8s", "source", "resource"),
+                    apply_command=GRANT,
+                )
+
     if site.backstop and (cron := facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP)):
-        yield _Starter(cron, cron, GRANT)
+        yield _WorkflowSource(owner=cron, labelled=cron, apply_command=GRANT)

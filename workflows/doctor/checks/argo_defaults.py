@@ -63,11 +63,12 @@ template types, or they cannot change a run's result.
 OFFLOAD = "ALWAYS_OFFLOAD_NODE_STATUS"
 COMPRESSION = "WORKFLOW_COMPRESSION_ALGORITHM"
 
-_QUEUES = "can queue a run behind other Workflows; in watch mode machines then move unsupervised"
-_NO_START = "prevents any step from starting"
-_WRONG_STATUS = "can see workflow.status Succeeded for a failed run, because the exit handler decides the outcome"
-_UPLOADS = "makes a step fail while the artifact repository is unavailable"
-_SECURE = (
+# Descriptions of effects. In a message, each follows the path of a setting.
+_CAN_QUEUE_RUNS = "can queue a run behind other Workflows; in watch mode machines then move unsupervised"
+_PREVENTS_STEPS = "prevents any step from starting"
+_SEES_WRONG_STATUS = "can see workflow.status Succeeded for a failed run, because the exit handler decides the outcome"
+_NEEDS_ARTIFACT_REPOSITORY = "makes a step fail while the artifact repository is unavailable"
+_ENDS_RUNS_ON_CHANGE = (
     "is Secure, so a change of the WorkflowTemplate ends every active or suspended run as Error, without a report; "
     "use Strict, or stop the runs before each sync (docs/compatibility.md)"
 )
@@ -84,6 +85,7 @@ class Effect(NamedTuple):
 
     mark: Mark
     path: str
+    """Where the setting is in the controller's ConfigMap, such as `artifactRepository.archiveLogs`."""
     description: str
 
 
@@ -93,6 +95,7 @@ def defaults(facts: Facts) -> Iterator[Row]:
     if not controllers:
         yield unknown("no Deployment runs a controller for the runs, so its settings are unknown")
         return
+
     controller = controllers[0]
     namespace, name = config_map_of(controller.deployment)
     spec = mapping(controller.section("workflowDefaults"), "spec")
@@ -102,11 +105,14 @@ def defaults(facts: Facts) -> Iterator[Row]:
     effects = [*_check_controller(controller), *_check_workflow_defaults(spec, template)]
     rows = [Row(effect.mark, f"{effect.path} {effect.description}", edit) for effect in effects]
     rows += _check_environment(controller)
+
+    # Every release that pins these fields also sets `onExit`, so a template without it is older.
+    is_old_template = bool(template) and not text(template, "spec", "onExit")
     fields = sorted(PINNED & spec.keys())
-    # Every release that pins these fields sets `onExit`.
-    if template and not text(template, "spec", "onExit") and fields:
-        seen = f"{describe(template)} is from an earlier release and inherits the default {', '.join(fields)}"
-        rows.insert(0, bad(seen, f"{EXPORT} && {APPLY}"))
+    if is_old_template and fields:
+        message = f"{describe(template)} is from an earlier release and inherits the default {', '.join(fields)}"
+        rows.insert(0, bad(message, f"{EXPORT} && {APPLY}"))
+
     has_exit_handler = text(spec, "onExit") or mapping(spec, "hooks", "exit")
     note = "; the default exit handler does not run for rollouts" if has_exit_handler else ""
     yield from rows or [good(f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention{note}")]
@@ -127,6 +133,7 @@ def _check_environment(controller: Controller) -> Iterator[Row]:
 
 
 def _check_controller(controller: Controller) -> Iterator[Effect]:
+    """Yield the effects of the ConfigMap's top-level settings: retention, parallelism, logs and restrictions."""
     if controller.setting("retentionPolicy") is not None:
         policy = controller.section("retentionPolicy")
         phases = [phase for phase in ("completed", "failed", "errored") if not whole(policy, phase)]
@@ -136,36 +143,51 @@ def _check_controller(controller: Controller) -> Iterator[Effect]:
             )
         else:
             yield Effect(Mark.UNKNOWN, "retentionPolicy", f"can delete a run before {RUN_KEPT.days} days have passed")
+
     for name in ("parallelism", "namespaceParallelism"):
         if controller.setting(name):
-            yield Effect(Mark.UNKNOWN, name, _QUEUES)
+            yield Effect(Mark.UNKNOWN, name, _CAN_QUEUE_RUNS)
     if controller.section("artifactRepository").get("archiveLogs"):
-        yield Effect(Mark.UNKNOWN, "artifactRepository.archiveLogs", _UPLOADS)
+        yield Effect(Mark.UNKNOWN, "artifactRepository.archiveLogs", _NEEDS_ARTIFACT_REPOSITORY)
+
     restrictions = {str(key).lower(): value for key, value in controller.section("workflowRestrictions").items()}
     if restrictions.get("templatereferencing") == "Secure":
-        yield Effect(Mark.UNKNOWN, "workflowRestrictions.templateReferencing", _SECURE)
+        yield Effect(Mark.UNKNOWN, "workflowRestrictions.templateReferencing", _ENDS_RUNS_ON_CHANGE)
 
 
 def _check_workflow_defaults(spec: Object, template: Object) -> Iterator[Effect]:
-    effects = (*_check_spec(spec), *_name_clashes(spec, template), *_check_steps(spec), *_check_rounds(spec, template))
+    """Yield the effects of `workflowDefaults.spec`. `template` is the applied WorkflowTemplate, or empty."""
+    effects = (
+        *_check_spec(spec),
+        *_check_name_clashes(spec, template),
+        *_check_template_defaults(spec),
+        *_check_rounds(spec, template),
+    )
     for effect in effects:
         yield effect._replace(path=f"workflowDefaults.spec.{effect.path}")
 
 
 def _check_spec(spec: Object) -> Iterator[Effect]:
+    """Yield the effects of the defaults that apply to a Workflow as a whole."""
     if text(spec, "shutdown"):
         yield Effect(Mark.BAD, "shutdown", "stops every run")
     if whole(spec, "parallelism") == 0:
-        yield Effect(Mark.BAD, "parallelism", _NO_START)
+        yield Effect(Mark.BAD, "parallelism", _PREVENTS_STEPS)
+
     for name in sorted(mapping(spec, "hooks").keys() - {"exit"}):
-        yield Effect(Mark.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_WRONG_STATUS}")
+        yield Effect(Mark.UNKNOWN, f"hooks.{name}", f"delays the report until it ends, and {_SEES_WRONG_STATUS}")
     if "status" in str(spec.get("metrics")):
-        yield Effect(Mark.UNKNOWN, "metrics", _WRONG_STATUS)
+        yield Effect(Mark.UNKNOWN, "metrics", _SEES_WRONG_STATUS)
     if spec.get("podDisruptionBudget") is not None:
         yield Effect(
             Mark.UNKNOWN, "podDisruptionBudget", "can block the drain that a step waits for in a self-managed cluster"
         )
-    effects = {"synchronization": _QUEUES, "archiveLogs": _UPLOADS, "podSpecPatch": _NOT_EVALUATED}
+
+    effects = {
+        "synchronization": _CAN_QUEUE_RUNS,
+        "archiveLogs": _NEEDS_ARTIFACT_REPOSITORY,
+        "podSpecPatch": _NOT_EVALUATED,
+    }
     for name, description in effects.items():
         if spec.get(name):
             yield Effect(Mark.UNKNOWN, name, description)
@@ -178,34 +200,35 @@ def _check_rounds(spec: Object, template: Object) -> Iterator[Effect]:
     supervises the rollout.
     """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):
-        if whole(spec, *path) == 1 and ROUNDS in _names(template, "spec", "templates"):
+        if whole(spec, *path) == 1 and ROUNDS in _names_at(template, "spec", "templates"):
             yield Effect(Mark.BAD, ".".join(path), "is 1, so no round or hook can run beside its step; use 2 or more")
 
 
-def _name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
+def _check_name_clashes(spec: Object, template: Object) -> Iterator[Effect]:
     """Flag templates and arguments in Argo's `workflowDefaults` whose names this tool also uses.
 
     Argo would merge such a template into this tool's step of the same name. Such an argument would override the exit
     handler's input of the same name.
     """
-    for name in sorted(_names(spec, "templates") & _names(template, "spec", "templates")):
+    for name in sorted(_names_at(spec, "templates") & _names_at(template, "spec", "templates")):
         yield Effect(Mark.BAD, f"templates[{name}]", "is merged into the step of the same name")
-    for name in sorted(_names(spec, "arguments", "parameters") & {knob.name for knob in KNOBS if knob.own}):
+    for name in sorted(_names_at(spec, "arguments", "parameters") & {knob.name for knob in KNOBS if knob.own}):
         yield Effect(Mark.BAD, f"arguments.parameters[{name}]", "overrides the report's input of the same name")
 
 
-def _names(owner: Object, *path: str) -> set[str]:
+def _names_at(owner: Object, *path: str) -> set[str]:
     return {text(entry, "name") for entry in items(owner, *path)}
 
 
-def _check_steps(spec: Object) -> Iterator[Effect]:
-    steps = mapping(spec, "templateDefaults")
-    for name in sorted(map(str, steps.keys() - WITHOUT_EFFECT)):
+def _check_template_defaults(spec: Object) -> Iterator[Effect]:
+    """Yield the effects of `templateDefaults`, which Argo merges into every step."""
+    step_defaults = mapping(spec, "templateDefaults")
+    for name in sorted(map(str, step_defaults.keys() - WITHOUT_EFFECT)):
         if name in _FATAL_TEMPLATE_DEFAULTS:
             yield Effect(Mark.BAD, f"templateDefaults.{name}", _FATAL_TEMPLATE_DEFAULTS[name])
         else:
             yield Effect(Mark.UNKNOWN, f"templateDefaults.{name}", _NOT_EVALUATED)
-    if whole(steps, "parallelism") == 0:
-        yield Effect(Mark.BAD, "templateDefaults.parallelism", _NO_START)
-    if at(steps, "retryStrategy", "affinity") is not None:
+    if whole(step_defaults, "parallelism") == 0:
+        yield Effect(Mark.BAD, "templateDefaults.parallelism", _PREVENTS_STEPS)
+    if at(step_defaults, "retryStrategy", "affinity") is not None:
         yield Effect(Mark.UNKNOWN, "templateDefaults.retryStrategy.affinity", "can leave a retried step without a Node")

@@ -29,21 +29,24 @@ def health_override(facts: Facts) -> Iterator[Row]:
     for config_map in facts.all(CONFIG_MAP, EVERYWHERE):
         if text(config_map, "metadata", "name") == SETTINGS:
             rows.append(_check_health_script(config_map))
-    yield from rows or [_without_argo_cd(facts)]
+    yield from rows or [_report_missing_argo_cd(facts)]
 
 
 def _check_health_script(config_map: Object) -> Row:
+    """Check that Argo CD's settings have a health script for MachineDeployments that never makes a sync wait."""
     script = text(config_map, "data", HEALTH_KEY)
     patch = PATCH.replace("-n argocd", f"-n {text(config_map, 'metadata', 'namespace')}")
     if not script:
         return bad(f"{describe(config_map)} has no {HEALTH_KEY}", patch)
+
     waiting_states = [state for state in WAITING if state in script]
     if waiting_states:
         return bad(f"{HEALTH_KEY} of {describe(config_map)} can return {' or '.join(waiting_states)}", patch)
     return good(f"{describe(config_map)} has the health check")
 
 
-def _without_argo_cd(facts: Facts) -> Row:
+def _report_missing_argo_cd(facts: Facts) -> Row:
+    """Return a pass if the cluster runs Flux, and otherwise a warning, because Argo CD may run elsewhere."""
     names = {text(deployment, "metadata", "name") for deployment in facts.all(DEPLOYMENT, EVERYWHERE)}
     if "kustomize-controller" in names:
         return good("not needed: this cluster uses Flux")
@@ -52,23 +55,27 @@ def _without_argo_cd(facts: Facts) -> Row:
 
 
 def receivers(facts: Facts) -> Iterator[Row]:
-    """Check that somebody would be notified. Otherwise a missing receiver or URL goes unnoticed until it is needed."""
+    """Check that each cluster has a receiver of notifications, and that the receivers' Secrets hold a URL."""
     site = facts.site
     for name in site.notify_secrets:
-        yield _check_url(facts, name, "notifications", "https://ntfy.sh/TOPIC")
+        yield _check_url_secret(facts, name, purpose="notifications", example_url="https://ntfy.sh/TOPIC")
     if site.backstop_ping:
-        yield _check_url(facts, site.backstop_ping, "pings", "URL")
-    silent = [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)]
-    if silent and site.monitoring:
-        yield good(f"only Prometheus alerts about {few(silent)}")
-    elif silent:
-        seen = f"nobody would be notified when a rollout of {few(silent)} fails or waits"
-        yield unknown(seen, "set `notify` in rollout.yaml (docs/alerts.md)")
+        yield _check_url_secret(facts, site.backstop_ping, purpose="pings", example_url="URL")
+
+    without_receiver = [
+        f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if not site.notify_secret_of(cluster)
+    ]
+    if without_receiver and site.monitoring:
+        yield good(f"only Prometheus alerts about {few(without_receiver)}")
+    elif without_receiver:
+        message = f"nobody would be notified when a rollout of {few(without_receiver)} fails or waits"
+        yield unknown(message, "set `notify` in rollout.yaml (docs/alerts.md)")
 
 
-def _check_url(facts: Facts, secret: str, messages: str, example: str) -> Row:
+def _check_url_secret(facts: Facts, secret: str, purpose: str, example_url: str) -> Row:
+    """Check that the Secret has the key `url`. `purpose` names what is sent to that URL."""
     namespace = facts.site.argo.namespace
     if text(facts.get(SECRET, namespace, secret) or {}, "data", "url"):
         return good(f"Secret {namespace}/{secret} has a URL")
-    create = f"kubectl -n {namespace} create secret generic {secret} --from-literal=url={example}"
-    return bad(f"Secret {namespace}/{secret} has no key url, so no {messages} are sent", create)
+    create = f"kubectl -n {namespace} create secret generic {secret} --from-literal=url={example_url}"
+    return bad(f"Secret {namespace}/{secret} has no key url, so no {purpose} are sent", create)

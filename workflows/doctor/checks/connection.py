@@ -11,17 +11,20 @@ def accounts(facts: Facts) -> Iterator[Row]:
     """Report whether each cluster is connected, and whether each of its accounts works."""
     rows: list[Row] = []
     for access in facts.access:
-        rows += _rows(access, enforced=facts.site.enforces(access.cluster))
+        rows += _check_cluster(access, enforced=facts.site.enforces(access.cluster))
     yield from rows or [good("not needed: no cluster is enforced or connected")]
 
 
-def _rows(access: Access, *, enforced: bool) -> Iterator[Row]:
+def _check_cluster(access: Access, *, enforced: bool) -> Iterator[Row]:
+    """Yield a warning if an enforced cluster is not known to be connected, and then a row for each account."""
     cluster = f"{access.cluster.namespace}/{access.cluster.name}"
     connect = f"capi-rollout connect --cluster {cluster}"
+
     if enforced and access.unknown:
         yield unknown(f"could not be checked: {access.unknown}").about(cluster)
     elif enforced and not access.connected:
         yield unknown(f"{cluster} is not connected, so runs do not verify its Nodes' heartbeats", connect)
+
     for review in access.reviews:
         subject = f"{cluster}: the account in Secret {review.account.secret}"
         if review.fault:

@@ -23,6 +23,7 @@ def talosconfigs(facts: Facts) -> Iterator[Row]:
     if not (site.remediation.enabled or site.hosts.reboot_freed):
         yield good("not needed: remediation.enabled is false")
         return
+
     secret = facts.get(SECRET, site.argo.namespace, site.remediation.talos_secret) or {}
     for cluster in site.clusters:
         adapter = site.adapter_of(cluster)
@@ -34,20 +35,23 @@ def talosconfigs(facts: Facts) -> Iterator[Row]:
             yield _check_talosconfig(facts, cluster, mapping(secret, "data"))
 
 
-def _check_talosconfig(facts: Facts, cluster: Cluster, keys: Object) -> Row:
+def _check_talosconfig(facts: Facts, cluster: Cluster, secret_data: Object) -> Row:
+    """Check that the Secret has the cluster's talosconfig, and that a run would accept its certificate."""
     key = talosconfig_key(cluster.namespace, cluster.name)
-    secret = facts.site.remediation.talos_secret
-    renew = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
-    if key not in keys:
+    secret_name = facts.site.remediation.talos_secret
+    renew_command = f"talosctl config new --roles=os:operator --crt-ttl=720h {key}"
+    if key not in secret_data:
         effect = "runs reboot no host" if facts.site.reboots_hosts(cluster) else "there is no remediation"
-        return bad(f"Secret {facts.site.argo.namespace}/{secret} has no key {key}, so {effect}", renew)
+        return bad(f"Secret {facts.site.argo.namespace}/{secret_name} has no key {key}, so {effect}", renew_command)
+
     try:
-        login = judged(Path(TALOS_FOLDER) / key, base64.b64decode(str(keys[key])), facts.now)
+        login = judged(Path(TALOS_FOLDER) / key, base64.b64decode(str(secret_data[key])), facts.now)
     except BadCredential as error:
-        return bad(error.problem, renew)
+        return bad(error.problem, renew_command)
     except ValueError:
-        return bad(f"{key} in Secret {secret} is not base64", renew)
+        return bad(f"{key} in Secret {secret_name} is not base64", renew_command)
+
     problem = unusable(login.credential, facts.now, Parameters(cluster_name=cluster.name))
     if problem:
-        return bad(f"{key}: {problem}", renew)
+        return bad(f"{key}: {problem}", renew_command)
     return good(f"{key}, valid until {login.credential.not_after:%Y-%m-%d}")

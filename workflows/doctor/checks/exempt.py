@@ -24,23 +24,28 @@ def pools(facts: Facts) -> Iterator[Row]:
     if not clusters:
         yield good("not needed: no pool is exempt")
     for cluster in clusters:
-        warnings = list(_missing_pools(facts, cluster))
+        warnings = list(_warn_of_missing_pools(facts, cluster))
         yield from warnings
         if not warnings:
             yield good(f"{cluster.namespace}/{cluster.name}: not gated: {', '.join(cluster.exempt.keys)}")
 
 
-def _missing_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def _warn_of_missing_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Yield a warning for each exempt name that matches none of the cluster's MachineDeployments."""
     if not cluster.exempt.machine_deployments:
         return  # the MachineDeployments were not read
+
     existing = []
     for pool in facts.all(MACHINE_DEPLOYMENT, cluster.namespace):
         if text(pool, "spec", "clusterName") == cluster.name:
             existing.append(text(pool, "metadata", "name"))
+
     for name in cluster.exempt.machine_deployments:
         if name not in existing:
-            seen = f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, existing)}"
-            yield unknown(seen, f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}")
+            message = (
+                f"{cluster.namespace}/{cluster.name} has no MachineDeployment {name}{did_you_mean(name, existing)}"
+            )
+            yield unknown(message, f"kubectl -n {cluster.namespace} get {MACHINE_DEPLOYMENTS}")
 
 
 def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
@@ -51,11 +56,12 @@ def policy_matches(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
     if not policy:
         return
-    applied = set(read_policy(policy, cluster.name).exempt)
+
+    exempt_in_policy = set(read_policy(policy, cluster.name).exempt)
     fix = f"capi-rollout export && {GRANT}"
-    for key in sorted(applied.symmetric_difference(cluster.exempt.keys)):
+    for key in sorted(exempt_in_policy.symmetric_difference(cluster.exempt.keys)):
         pool = f"{key} of {cluster.namespace}/{cluster.name}"
-        if key in applied:
+        if key in exempt_in_policy:
             yield bad(f"the applied policy exempts {pool}, but the config file does not", fix)
         else:
             yield bad(f"the applied policy holds the exempt pool {pool}", fix)

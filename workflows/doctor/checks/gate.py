@@ -42,13 +42,15 @@ from workflows.manifests.admission.objects import CRD_FILE
 from workflows.site import Cluster
 from workflows.submission.workflow import APPLY
 
+_APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
+
 ClusterCheck = Callable[[Facts, Cluster], Iterator[Row]]
 
 
 def if_enforced(*checks: ClusterCheck) -> Callable[[Facts], Iterator[Row]]:
     """Return a check that runs `checks` for every enforced cluster. A read error in one does not hide the others."""
 
-    def find(facts: Facts) -> Iterator[Row]:
+    def check_each_cluster(facts: Facts) -> Iterator[Row]:
         if not facts.site.enforced:
             yield good("not needed: no cluster is in enforce mode")
         for cluster in facts.site.enforced:
@@ -56,12 +58,12 @@ def if_enforced(*checks: ClusterCheck) -> Callable[[Facts], Iterator[Row]]:
                 try:
                     yield from check(facts, cluster)
                 except KubeError as error:
-                    yield unknown(f"could not be checked: {error}").about(_name(cluster))
+                    yield unknown(f"could not be checked: {error}").about(_qualified_name(cluster))
 
-    return find
+    return check_each_cluster
 
 
-def _name(cluster: Cluster) -> str:
+def _qualified_name(cluster: Cluster) -> str:
     return f"{cluster.namespace}/{cluster.name}"
 
 
@@ -81,15 +83,16 @@ def policy(facts: Facts, cluster: Cluster) -> Iterator[Row]:
 def namespace_label(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     """Fail if a label on the Cluster's Namespace has switched the gate off."""
     if label(facts.get(NAMESPACE, EVERYWHERE, cluster.namespace) or {}, GATE_LABEL) == GATE_DISABLED:
-        seen = f"{_name(cluster)} is not gated: its Namespace has the label {GATE_LABEL}={GATE_DISABLED}"
-        yield bad(seen, f"kubectl label namespace {cluster.namespace} {GATE_LABEL}-")
+        message = f"{_qualified_name(cluster)} is not gated: its Namespace has the label {GATE_LABEL}={GATE_DISABLED}"
+        yield bad(message, f"kubectl label namespace {cluster.namespace} {GATE_LABEL}-")
 
 
 def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     """Check that the applied WorkflowTemplate has the cluster in enforce mode too."""
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE)
     if not template:
-        return  # the check `template` reports that
+        return  # the check `template` reports a missing WorkflowTemplate
+
     export = f"capi-rollout export && {APPLY}"
     try:
         values = applied_values(template, cluster.namespace, cluster.name, facts.config_maps.get)
@@ -97,46 +100,49 @@ def runs_grant(facts: Facts, cluster: Cluster) -> Iterator[Row]:
         yield bad(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", export)
         return
     if values and values.get("enforce") != "true":
-        yield bad(f"{describe(template)} has {_name(cluster)} in watch mode, so no run grants permits", export)
+        yield bad(
+            f"{describe(template)} has {_qualified_name(cluster)} in watch mode, so no run grants permits", export
+        )
 
 
 def live(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     """Report whether the policy rejected the dry-run probe."""
     proof = facts.proof(cluster)
-    apply = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE} && {GRANT}"
-    state = "live for workers only" if _known_gap(facts, cluster) else "live"
+    name = _qualified_name(cluster)
+    reinstall = f"capi-rollout export && {_APPLY_CRD} && {GRANT}"
+    state = "live for workers only" if _find_known_gap(facts, cluster) else "live"
+
     if proof.state is Liveness.LIVE and proof.reason:
-        yield unknown(
-            f"{_name(cluster)}: {state}, but permits do not expire: {proof.reason}", f"capi-rollout export && {apply}"
-        )
+        yield unknown(f"{name}: {state}, but permits do not expire: {proof.reason}", reinstall)
     elif proof.state is Liveness.LIVE:
-        yield good(f"{_name(cluster)}: {state}, the policy rejected a dry-run probe")
+        yield good(f"{name}: {state}, the policy rejected a dry-run probe")
     elif proof.state is Liveness.UNVERIFIED:
         check = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
-        yield unknown(f"{_name(cluster)} could not be probed: {proof.reason}", check)
+        yield unknown(f"{name} could not be probed: {proof.reason}", check)
     elif proof.needs_export:
-        yield bad(f"{_name(cluster)} is not live: {proof.reason}", f"capi-rollout export && {apply}")
+        yield bad(f"{name} is not live: {proof.reason}", reinstall)
     else:
-        yield bad(f"{_name(cluster)} is not live: {proof.reason}", _permit_install_command(facts, cluster))
+        yield bad(f"{name} is not live: {proof.reason}", _permit_install_command(facts, cluster))
 
 
-def _known_gap(facts: Facts, cluster: Cluster) -> Gap | None:
+def _find_known_gap(facts: Facts, cluster: Cluster) -> Gap | None:
     """Return why the applied policy does not hold the control plane, or None if it does or that is unknown."""
     try:
         return control_plane_gap(facts, cluster, applied=True)
     except KubeError:
-        return None  # `gate-provider` reports that
+        return None  # the check `gate-provider` reports the error
 
 
-def _permit(facts: Facts, cluster: Cluster) -> Object | None:
+def _get_permit(facts: Facts, cluster: Cluster) -> Object | None:
     return facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
 
 
 def _permit_install_command(facts: Facts, cluster: Cluster) -> str:
+    """Return the command that installs the missing RolloutPermit or its CRD, or "" if both exist."""
     try:
-        return "" if _permit(facts, cluster) else GRANT
+        return "" if _get_permit(facts, cluster) else GRANT
     except NotServed:
-        return f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
+        return _APPLY_CRD
 
 
 def leftovers(facts: Facts) -> Iterator[Row]:
@@ -153,10 +159,12 @@ def leftovers(facts: Facts) -> Iterator[Row]:
         leftover_bindings = [name for name in cluster_by_binding if facts.get(BINDING, EVERYWHERE, name)]
     except NotServed:
         leftover_bindings = []  # this Kubernetes is too old to have bindings
+
     for name in leftover_bindings:
         cluster = cluster_by_binding[name]
-        seen = f"{_name(cluster)} is in watch mode but still has a binding; deleting it releases all held pools"
-        yield bad(seen, f"kubectl delete {BINDING.name.lower()} {name}")
+        subject = _qualified_name(cluster)
+        message = f"{subject} is in watch mode but still has a binding; deleting it releases all held pools"
+        yield bad(message, f"kubectl delete {BINDING.name.lower()} {name}")
     if not leftover_bindings:
         yield good("no watch-mode cluster has a binding")
 
@@ -165,11 +173,11 @@ def overrides(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     """Fail for each override from `gate open` that can still admit a removal."""
     close = cli_hint("gate close", cluster.name, cluster.namespace)
     rows = []
-    for override in parse_gate(_permit(facts, cluster) or {}).overrides:
+    for override in parse_gate(_get_permit(facts, cluster) or {}).overrides:
         if _is_in_effect(facts, cluster, override):
-            seen = f"{override.kind} {override.name} was opened{override.until} by {override.by}: {override.reason}"
-            rows.append(bad(seen, close))
-    yield from rows or [good(f"{_name(cluster)}: none is open")]
+            message = f"{override.kind} {override.name} was opened{override.until} by {override.by}: {override.reason}"
+            rows.append(bad(message, close))
+    yield from rows or [good(f"{_qualified_name(cluster)}: none is open")]
 
 
 def _is_in_effect(facts: Facts, cluster: Cluster, override: Override) -> bool:
@@ -180,9 +188,10 @@ def _is_in_effect(facts: Facts, cluster: Cluster, override: Override) -> bool:
     """
     if override.expires_at and override.expires_at <= facts.now:
         return False
+
     kind = {MACHINE.name: MACHINE, MACHINE_SET.name: MACHINE_SET}.get(override.kind)
     if kind is None:
-        return True
+        return True  # an override of a whole pool or Cluster is not used up by a removal
     for target in facts.all(kind, cluster.namespace):
         if text(target, "metadata", "name") == override.name and not text(target, "metadata", "deletionTimestamp"):
             return override.generation in (None, whole(target, "metadata", "generation"))

@@ -12,12 +12,15 @@ MARKS = {State.PASSING: Mark.GOOD, State.FAILING: Mark.BAD, State.UNKNOWN: Mark.
 
 
 def checks(facts: Facts) -> Iterator[Row]:
+    """Yield the result of each health check, and warn about those that query Prometheus's `ALERTS` series."""
     if not facts.health_checks:
         yield good("not needed: no checks are configured")
+
     for result in facts.health_checks:
         cluster = f"{result.namespace}/{result.cluster}"
         yield Row(MARKS[result.outcome.state], result.text).about(cluster)
+
         check = result.check
         if isinstance(check.source, PrometheusCheck) and re.search(r"\bALERTS\b", check.source.query):
-            seen = f"check {check} queries ALERTS, so it can pass while an alert is pending or its rule is missing"
-            yield unknown(f"{seen}; query the alert's metric (docs/checks.md)").about(cluster)
+            message = f"check {check} queries ALERTS, so it can pass while an alert is pending or its rule is missing"
+            yield unknown(f"{message}; query the alert's metric (docs/checks.md)").about(cluster)

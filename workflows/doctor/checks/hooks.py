@@ -13,6 +13,7 @@ from workflows.manifests.hook_needs import Need
 
 
 def claims_and_secrets(facts: Facts) -> Iterator[Row]:
+    """Yield a row for each PersistentVolumeClaim, Secret and key of a Secret that an applied hook uses."""
     rows = [_check_need(facts, hook, need) for hook, need in hook_needs(facts.site, facts.single)]
     yield from rows or [good("not needed: no applied hook uses a claim or a Secret of yours")]
 
@@ -21,14 +22,15 @@ def _check_need(facts: Facts, hook: str, need: Need) -> Row:
     """Check one claim, Secret or key of a Secret that a hook's pod needs."""
     namespace = facts.site.argo.namespace
     subject = f"hook {hook}: {need.kind.name} {namespace}/{need.name}"
-    describe = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
+    describe_command = f"kubectl -n {namespace} describe {need.kind.name.lower()} {need.name}"
     if need.kind is not CLAIM and need.name in facts.awaited_secrets:
         return good(f"{subject} is left to `connect`")
+
     resource = facts.get(need.kind, namespace, need.name)
     if resource is None:
         return bad(f"{subject} does not exist", f"kubectl -n {namespace} get {need.kind.plural}")
     if need.key and need.key not in mapping(resource, "data"):
-        return bad(f"{subject} has no key {need.key}", describe)
+        return bad(f"{subject} has no key {need.key}", describe_command)
     if need.kind is not CLAIM:
         return good(f"{subject} has the key {need.key}" if need.key else f"{subject} exists")
 
@@ -36,8 +38,8 @@ def _check_need(facts: Facts, hook: str, need: Need) -> Row:
     if phase == "Bound":
         return good(f"{subject} is bound")
     if phase == "Pending" and _waits_for_a_pod(facts, resource):
-        return unknown(f"{subject} is bound only when a pod uses it", describe)
-    return bad(f"{subject} is {phase}, so the hook's pod cannot start", describe)
+        return unknown(f"{subject} is bound only when a pod uses it", describe_command)
+    return bad(f"{subject} is {phase}, so the hook's pod cannot start", describe_command)
 
 
 def _waits_for_a_pod(facts: Facts, claim: Object) -> bool:

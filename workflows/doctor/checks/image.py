@@ -16,9 +16,11 @@ from workflows.site.installation import is_placeholder
 
 
 def pull_secrets(facts: Facts) -> Iterator[Row]:
+    """Check that each configured pull Secret exists, and has a type that the kubelet accepts."""
     namespace = facts.site.argo.namespace
     references = facts.site.pod_template.image_pull_secrets
     login = "--docker-server=HOST --docker-username=USER --docker-password=TOKEN"
+
     for reference in references:
         subject = f"pull Secret {namespace}/{reference.name}"
         secret = facts.get(SECRET, namespace, reference.name)
@@ -37,22 +39,23 @@ def pull_secrets(facts: Facts) -> Iterator[Row]:
 def has_run(facts: Facts) -> Iterator[Row]:
     """Check that a pod has already run the step image. Only that proves that the Nodes can pull it."""
     images = _step_images(facts)
-    started = []
-    waiting = []
+    started_pods = []
+    waiting_pods = []
     for pod in facts.all(POD, facts.site.argo.namespace):
         state = _container_state(pod, images)
         if state is None:
             continue
         if "running" in state or "terminated" in state:
-            started.append(pod)
+            started_pods.append(pod)
         else:
-            waiting.append((pod, state))
+            waiting_pods.append((pod, state))
 
     placeholders = [image for image in images if is_placeholder(image)]
-    if started:
-        yield good(f"{' '.join(images)}, ran on {text(started[-1], 'spec', 'nodeName')}")
-    elif waiting:
-        yield _start_failure(*waiting[-1])
+    if started_pods:
+        yield good(f"{' '.join(images)}, ran on {text(started_pods[-1], 'spec', 'nodeName')}")
+    elif waiting_pods:
+        last_pod, last_state = waiting_pods[-1]
+        yield _report_start_failure(last_pod, last_state)
     elif placeholders:
         fix = "set image in rollout.yaml, then capi-rollout export"
         yield unknown(f"{placeholders[0]} is a placeholder (docs/install.md)", fix)
@@ -80,9 +83,11 @@ def _container_state(pod: Object, images: list[str]) -> Object | None:
     return None
 
 
-def _start_failure(pod: Object, state: Object) -> Row:
+def _report_start_failure(pod: Object, state: Object) -> Row:
+    """Return the failure for a pod whose container has not started, with the cause that Kubernetes gives."""
     namespace = text(pod, "metadata", "namespace")
     command = f"kubectl -n {namespace} describe pod {text(pod, 'metadata', 'name')}"
+
     reason = text(state, "waiting", "reason")
     message = text(state, "waiting", "message")
     if reason or message:

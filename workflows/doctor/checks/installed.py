@@ -17,9 +17,11 @@ from workflows.manifests.customize_rules import differences
 from workflows.submission.workflow import APPLY
 
 GRANT = "kubectl apply -k overlay/management/capi-rollout"
+"""The command that applies the exported Roles, admission policies and other objects of the management overlay."""
 
 
 def namespaces(facts: Facts) -> Iterator[Row]:
+    """Check that the namespaces of the runs, the trigger and the Clusters exist."""
     names = expected.namespaces(facts.site)
     missing = [name for name in names if facts.get(NAMESPACE, EVERYWHERE, name) is None]
     for name in missing:
@@ -29,12 +31,14 @@ def namespaces(facts: Facts) -> Iterator[Row]:
 
 
 def account(facts: Facts, name: str) -> Row:
+    """Check that the ServiceAccount exists, and has every permission that the exported Roles grant it."""
     namespace = rbac.namespace_of(facts.site, name)
     if facts.get(SERVICE_ACCOUNT, namespace, name) is None:
         if name in rbac.users_accounts(facts.site):
             create = f"kubectl -n {namespace} create serviceaccount {name}"
             return unknown(f"ServiceAccount {namespace}/{name} of a hook does not exist", create)
         return bad(f"ServiceAccount {namespace}/{name} does not exist", GRANT)
+
     missing = facts.missing_rights(name)
     return bad(f"{name} cannot {few(missing)}", GRANT) if missing else good(f"{name} has its permissions")
 
@@ -46,14 +50,16 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
     if applied is None:
         yield bad(f"WorkflowTemplate {namespace}/{WORKFLOW_TEMPLATE} does not exist", APPLY)
         return
+
     applied = hooks.without_code(facts.site, applied)
     exported = hooks.without_code(facts.site, exported)
-    if _parameters(applied) != _parameters(exported):
+    if _parameter_signatures(applied) != _parameter_signatures(exported):
         yield bad(
             f"{describe(applied)} has different parameters: it is from another rollout.yaml or another release",
             f"capi-rollout export && {APPLY}",
         )
         return
+
     paths = list(differences(_without_images(applied["spec"]), _without_images(exported["spec"]), "spec"))
     if paths:
         yield unknown(
@@ -65,19 +71,20 @@ def template(facts: Facts, exported: Object) -> Iterator[Row]:
 
 def config_maps(facts: Facts, exported: list[Object]) -> Iterator[Row]:
     """Check that the applied ConfigMaps match the exported ones."""
-    stale = []
-    for wanted in exported:
-        applied = facts.config_maps.get(wanted["metadata"]["name"], {})
+    stale_names = []
+    for config_map in exported:
+        applied = facts.config_maps.get(config_map["metadata"]["name"], {})
         # Argo reads parameters only from a ConfigMap with its label.
-        has_labels = wanted["metadata"]["labels"].items() <= mapping(applied, "metadata", "labels").items()
-        if not has_labels or applied.get("data") != wanted["data"]:
-            stale.append(wanted["metadata"]["name"])
-    if stale:
-        seen = f"ConfigMap {few(stale)} in {facts.site.argo.namespace}: missing, or different from the export"
-        yield bad(seen, f"capi-rollout export && {GRANT}")
+        has_labels = config_map["metadata"]["labels"].items() <= mapping(applied, "metadata", "labels").items()
+        if not has_labels or applied.get("data") != config_map["data"]:
+            stale_names.append(config_map["metadata"]["name"])
+
+    if stale_names:
+        message = f"ConfigMap {few(stale_names)} in {facts.site.argo.namespace}: missing, or different from the export"
+        yield bad(message, f"capi-rollout export && {GRANT}")
 
 
-def _parameters(template: Object) -> list[tuple[str, list[str]]]:
+def _parameter_signatures(template: Object) -> list[tuple[str, list[str]]]:
     """Return the parameter names in the WorkflowTemplate's arguments and in each template's inputs.
 
     Comparing them detects a WorkflowTemplate from another release. The value of `contract` is returned too: it is the
@@ -90,6 +97,7 @@ def _parameters(template: Object) -> list[tuple[str, list[str]]]:
 
 
 def _signature(parameters: list[Object]) -> list[str]:
+    """Return `NAME=` for each parameter, and `contract=VALUE` for the one whose value is compared too."""
     signature = []
     for parameter in parameters:
         name = text(parameter, "name")

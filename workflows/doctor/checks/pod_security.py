@@ -17,7 +17,8 @@ from workflows.doctor.rows import Row, bad, good, unknown
 from workflows.manifests.pod_security import container_context
 
 LABEL = "pod-security.kubernetes.io"
-_LENIENT = (None, "privileged", "baseline")
+_FORBIDDEN_VALUES = {"privileged": True, "runAsNonRoot": False, "runAsUser": 0, "procMount": "Unmasked"}
+_LENIENT_LEVELS = (None, "privileged", "baseline")
 """Kubernetes treats any other value of a label as `restricted`."""
 
 
@@ -34,61 +35,72 @@ def admitted(facts: Facts) -> Iterator[Row]:
 
 
 def _restricting_mode(facts: Facts, name: str) -> str:
-    """Return the strictest mode in which a namespace asks for `restricted`, or ""."""
+    """Return the first of `enforce`, `warn` and `audit` that the namespace sets to `restricted`, or "" if none."""
     namespace = facts.get(NAMESPACE, EVERYWHERE, name) or {}
     for mode in ("enforce", "warn", "audit"):
-        if label(namespace, f"{LABEL}/{mode}") not in _LENIENT:
+        if label(namespace, f"{LABEL}/{mode}") not in _LENIENT_LEVELS:
             return mode
     return ""
 
 
 def _check_event_bus(facts: Facts) -> Iterator[Row]:
-    """Report a generated EventBus that runs as root. A context that the user patched in counts too."""
+    """Report a generated EventBus that runs as root in a restricted namespace.
+
+    The applied EventBus passes if it has any security context, because the user may have added one with a patch.
+    """
     site = facts.site
     bus = site.events.event_bus
     if not site.has_trigger or bus.jetstream is None or bus.jetstream.restricted:
         return
+
     namespace = site.trigger_namespace
     mode = _restricting_mode(facts, namespace)
     if not mode:
         return
+
     applied = facts.get(EVENT_BUS, namespace, bus.name) or {}
     if not mapping(applied, "spec", "jetstream", "securityContext"):
-        seen = f"namespace {namespace} has {LABEL}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
+        message = (
+            f"namespace {namespace} has {LABEL}/{mode}=restricted, but EventBus {namespace}/{bus.name} runs as root"
+        )
         fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT}"
-        yield bad(f"{seen}, so its next pods are refused", fix) if mode == "enforce" else unknown(seen, fix)
+        yield bad(f"{message}, so its next pods are refused", fix) if mode == "enforce" else unknown(message, fix)
 
 
-def _check_executor(facts: Facts, level: str, *, enforced: bool) -> Iterator[Row]:
+def _check_executor(facts: Facts, label_text: str, *, enforced: bool) -> Iterator[Row]:
     """Check the security context that each responsible controller gives to Argo's containers.
 
-    `level` describes the namespace's label for the messages. Unless the label is `enforced`, a violation only warns.
+    `label_text` describes the namespace's label for the messages. Unless it is `enforced`, a violation only warns.
     """
     controllers = responsible(facts)
     if not controllers:
-        yield unknown(f"{level}; no Deployment runs a controller for the runs, so executor.securityContext is unknown")
+        yield unknown(
+            f"{label_text}; no Deployment runs a controller for the runs, so executor.securityContext is unknown"
+        )
+
     for controller in controllers:
         namespace, config_map = config_map_of(controller.deployment)
         setting = f"executor.securityContext in ConfigMap {namespace}/{config_map}"
         context = mapping(controller.section("executor"), "securityContext")
-        faults = ", ".join(_faults(context))
-        if not faults:
-            yield good(f"{level}, which {setting} meets")
+        violations = ", ".join(_find_violations(context))
+        if not violations:
+            yield good(f"{label_text}, which {setting} meets")
             continue
-        seen = f"{level}, but {setting} {faults}"
+
+        message = f"{label_text}, but {setting} {violations}"
         fix = (
             f"kubectl -n {namespace} edit configmap {config_map}  # or in the Helm values; "
             f"executor: {json.dumps({'securityContext': container_context()})}"
         )
         if not enforced:
-            yield unknown(f"{seen}, so Argo's containers violate it", fix)
+            yield unknown(f"{message}, so Argo's containers violate it", fix)
         elif mapping(controller.section("workflowDefaults"), "spec").get("podSpecPatch"):
-            yield unknown(f"{seen}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
+            yield unknown(f"{message}, and doctor does not evaluate workflowDefaults.spec.podSpecPatch", fix)
         else:
-            yield bad(f"{seen}, so every pod of a run is refused, also the one that notifies", fix)
+            yield bad(f"{message}, so every pod of a run is refused, also the one that notifies", fix)
 
 
-def _faults(context: Object) -> Iterator[str]:
+def _find_violations(context: Object) -> Iterator[str]:
     """Yield how a container's security context violates `restricted` in one of our pods."""
     if at(context, "allowPrivilegeEscalation") is not False:
         yield "lacks allowPrivilegeEscalation: false"
@@ -96,7 +108,8 @@ def _faults(context: Object) -> Iterator[str]:
         yield "does not drop ALL capabilities"
     if added := sorted(set(texts(context, "capabilities", "add")) - {"NET_BIND_SERVICE"}):
         yield f"adds {' and '.join(added)}"
-    for key, forbidden in (("privileged", True), ("runAsNonRoot", False), ("runAsUser", 0), ("procMount", "Unmasked")):
+
+    for key, forbidden in _FORBIDDEN_VALUES.items():
         if at(context, key) == forbidden:
             yield f"has {key}: {json.dumps(forbidden)}"
     for key in ("seccompProfile", "appArmorProfile"):

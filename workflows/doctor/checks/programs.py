@@ -23,7 +23,10 @@ OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
 MINORS_AT_ONCE = 3
-"""By how many minor releases Cluster API supports an upgrade. From below 1.10, clusterctl does not enforce that."""
+"""The most minor releases that one upgrade of Cluster API may span.
+
+clusterctl does not enforce this limit for an upgrade from below 1.10, so the advice states it.
+"""
 
 
 def cluster_api(facts: Facts) -> Iterator[Row]:
@@ -43,25 +46,26 @@ def gates(facts: Facts) -> Iterator[Row]:
     Otherwise the provider's machines wait for an update that the core never performs. Also warn if they are enabled
     while a cluster has `storage` entries, because an in-place update does not drain the Node.
     """
-    core = running(facts, CAPI)
+    core_deployments = running(facts, CAPI)
     images = dict.fromkeys(adapter.image for adapter in facts.adapters)
     if not images:
         yield good("not needed: no cluster has a supported control plane")
     for image in images:
-        provider = running(facts, image)
-        if core and provider:
-            yield _compare_gates(core[0], provider[0])
+        provider_deployments = running(facts, image)
+        if core_deployments and provider_deployments:
+            yield _compare_gates(core_deployments[0], provider_deployments[0])
         else:
-            yield unknown(f"no Deployment runs {image if core else CAPI}, so its feature gates are unknown")
+            yield unknown(f"no Deployment runs {image if core_deployments else CAPI}, so its feature gates are unknown")
 
     site = facts.site
     with_storage = [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if entries_of(site, cluster)]
-    if with_storage and core and enables(core[0], IN_PLACE):
-        seen = f"{IN_PLACE} is on in {describe(core[0])}, and storage is set for {few(with_storage)}"
-        yield unknown(f"{seen}. {UNDRAINED}")
+    if with_storage and core_deployments and enables(core_deployments[0], IN_PLACE):
+        message = f"{IN_PLACE} is on in {describe(core_deployments[0])}, and storage is set for {few(with_storage)}"
+        yield unknown(f"{message}. {UNDRAINED}")
 
 
 def _compare_gates(core: Object, provider: Object) -> Row:
+    """Fail if the provider's Deployment enables in-place updates, but the core's lacks a feature gate for them."""
     if not enables(provider, IN_PLACE):
         return good(f"{IN_PLACE} is off in {describe(provider)}")
     if enables(core, IN_PLACE) and enables(core, "RuntimeSDK"):
@@ -70,26 +74,33 @@ def _compare_gates(core: Object, provider: Object) -> Row:
 
 
 def release(deployments: list[Object], image: str, served: str) -> Row:
-    """Check that the first of the Deployments that run `image` is ready, and has a supported version."""
+    """Check that the first of the Deployments that run `image` is ready, and has a supported version.
+
+    `served` is the API version of the controller's resources, and appears only in the message.
+    """
     if not deployments:
         return unknown(f"served at {served}; no Deployment runs {image}, so its version is unknown")
+
     deployment = deployments[0]
     version = version_of(deployment, image)
     if version is None:
         return unknown(f"served at {served}; the image of {describe(deployment)} has no version tag")
-    seen = f"{dotted(version)}, served at {served}"
+
+    message = f"{dotted(version)}, served at {served}"
     if not _is_supported(version, OLDEST_SUPPORTED[image]):
-        return too_old(seen, _upgrade_advice(image, version))
+        return too_old(message, _upgrade_advice(image, version))
     if not whole(deployment, "status", "readyReplicas"):
-        return bad(f"{seen}; {describe(deployment)} is not ready")
-    return good(seen)
+        return bad(f"{message}; {describe(deployment)} is not ready")
+    return good(message)
 
 
 def _upgrade_advice(image: str, version: Version) -> str:
-    oldest = next(least for least in OLDEST_SUPPORTED[image] if least > version)
+    """Return a sentence that says to which release to upgrade a controller that is too old."""
+    oldest = next(supported for supported in OLDEST_SUPPORTED[image] if supported > version)
     if image != CAPI:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
         return f"Upgrade {name} from {dotted(version)} to {dotted(oldest)} or a later patch."
+
     furthest = version[0], version[1] + MINORS_AT_ONCE
     if furthest < oldest[:2]:
         target = f"{dotted(oldest[:2])} in steps, first to at most {dotted(furthest)}"
@@ -101,15 +112,15 @@ def _upgrade_advice(image: str, version: Version) -> str:
     return f"Upgrade Cluster API from {dotted(version)} to {target}, with the clusterctl of that release: {command}"
 
 
-def _is_supported(version: Version, least: tuple[Version, ...]) -> bool:
+def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
     """Return whether a version is supported.
 
-    `least` lists the oldest supported patch of each minor release; later minor releases also pass.
+    `oldest_patches` lists the oldest supported patch of each minor release; later minor releases also pass.
     """
-    for oldest_patch in least:
+    for oldest_patch in oldest_patches:
         if oldest_patch[:2] == version[:2]:
             return version >= oldest_patch
-    return version >= least[-1]
+    return version >= oldest_patches[-1]
 
 
 def running(facts: Facts, image: str) -> list[Object]:

@@ -33,7 +33,7 @@ def pools(facts: Facts) -> Iterator[Row]:
     """Check that the policies match the export, and that they are in effect for each protected cluster."""
     site = facts.site
     for namespace in site.namespaces:
-        differences = list(_differences(facts, namespace))
+        differences = list(_compare_with_export(facts, namespace))
         yield from differences
         for cluster in site.clusters_in(namespace):
             yield from _check_cluster(facts, cluster, as_exported=not differences)
@@ -50,41 +50,47 @@ def prerequisites(facts: Facts) -> Iterator[Row]:
         yield from _check_core_controller(facts)
 
 
-def _differences(facts: Facts, namespace: str) -> Iterator[Row]:
-    for wanted in objects.protecting(facts.site, namespace):
-        kind = POLICY if wanted["kind"] == POLICY.name else BINDING
-        name = wanted["metadata"]["name"]
+def _compare_with_export(facts: Facts, namespace: str) -> Iterator[Row]:
+    """Yield a failure for each of the namespace's policies and bindings that is missing or differs from the export."""
+    for exported in objects.protecting(facts.site, namespace):
+        kind = POLICY if exported["kind"] == POLICY.name else BINDING
+        name = exported["metadata"]["name"]
         applied = facts.get(kind, EVERYWHERE, name)
         if applied is None:
             yield bad(f"{kind} {name} does not exist", APPLY)
-        elif applied.get("spec") != wanted["spec"]:
+        elif applied.get("spec") != exported["spec"]:
             yield bad(f"{kind} {name} differs from the export", APPLY)
 
 
 def _check_cluster(facts: Facts, cluster: Cluster, *, as_exported: bool) -> Iterator[Row]:
     """Check one cluster's settings and probe. `as_exported` is whether its namespace's policies match the export."""
     site = facts.site
-    where = f"{cluster.namespace}/{cluster.name}"
-    permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name)) if site.enforces(cluster) else None
-    if _settings(permit or {}) != _settings(objects.permit(site, cluster)):
-        yield bad(f"{where}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools", APPLY)
+    cluster_name = f"{cluster.namespace}/{cluster.name}"
+    permit = None
+    if site.enforces(cluster):
+        permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
+
+    if _protect_settings(permit or {}) != _protect_settings(objects.permit(site, cluster)):
+        message = f"{cluster_name}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools"
+        yield bad(message, APPLY)
     elif not site.protects(cluster):
         keys = "protect: true" if site.enforces(cluster) else "enforce: true and protect: true"
-        yield good(f"{where}: off, so deleting a pool deletes all its machines; {keys} would reject that")
+        yield good(f"{cluster_name}: off, so deleting a pool deletes all its machines; {keys} would reject that")
     else:
-        yield from _report_probe(facts.protection(cluster), where, as_exported=as_exported)
+        yield from _report_probe(facts.protection(cluster), cluster_name, as_exported=as_exported)
 
 
-def _report_probe(proof: Proof, where: str, *, as_exported: bool) -> Iterator[Row]:
+def _report_probe(proof: Proof, cluster_name: str, *, as_exported: bool) -> Iterator[Row]:
+    """Report whether the policy rejected the dry-run write that it must always reject."""
     if proof.state is Liveness.DOWN:
-        yield bad(f"{where} is not protected: {proof.reason}")
+        yield bad(f"{cluster_name} is not protected: {proof.reason}")
     elif proof.state is Liveness.UNVERIFIED:
-        yield unknown(f"{where} could not be probed: {proof.reason}")
+        yield unknown(f"{cluster_name} could not be probed: {proof.reason}")
     elif as_exported:  # an altered policy may reject the probe, and still admit a deletion
-        yield good(f"{where}: active, the policy rejected a dry-run probe")
+        yield good(f"{cluster_name}: active, the policy rejected a dry-run probe")
 
 
-def _settings(permit: Object) -> list[str | None]:
+def _protect_settings(permit: Object) -> list[str | None]:
     """Return the labels and annotations in which a RolloutPermit carries the settings of `protect`."""
     return [
         label(permit, BUDGET_LABEL),
@@ -109,19 +115,26 @@ def _check_held_pools(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     held = strict.held_pools(facts.site, cluster)
     if not held:
         return
+
     deployments = _cluster_objects(facts, cluster, MACHINE_DEPLOYMENT)
     health_checks = _cluster_objects(facts, cluster, MACHINE_HEALTH_CHECK)
     machines = _cluster_objects(facts, cluster, MACHINE)
+
     for pool in deployments:
         name = text(pool, "metadata", "name")
         if name not in held:
             continue
         if annotation(pool, f"{AUTOSCALER}-max-size") is not None:
-            seen = f"{describe(pool)} is autoscaled, but protect: strict holds each scale-down until a run permits it"
-            yield unknown(seen, f"list {name} under exempt.machineDeployments {EXPORT}")
+            message = (
+                f"{describe(pool)} is autoscaled, but protect: strict holds each scale-down until a run permits it"
+            )
+            yield unknown(message, f"list {name} under exempt.machineDeployments {EXPORT}")
+
         for check in _checks_selecting(pool, machines, health_checks):
-            seen = f"{describe(check)} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
-            yield unknown(seen, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
+            message = (
+                f"{describe(check)} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
+            )
+            yield unknown(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
 
 
 def _cluster_objects(facts: Facts, cluster: Cluster, kind: Kind) -> list[Object]:
@@ -132,8 +145,10 @@ def _cluster_objects(facts: Facts, cluster: Cluster, kind: Kind) -> list[Object]
 def _checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
     """Yield the MachineHealthChecks that select a current or future Machine of the pool."""
     name = text(pool, "metadata", "name")
-    label_sets = [mapping(machine, "metadata", "labels") for machine in machines if label(machine, _POOL_LABEL) == name]
+    pool_machines = [machine for machine in machines if label(machine, _POOL_LABEL) == name]
+    label_sets = [mapping(machine, "metadata", "labels") for machine in pool_machines]
     label_sets.append(mapping(pool, "spec", "template", "metadata", "labels"))
+
     for check in health_checks:
         if any(selector(check, "spec", "selector").matches(labels) for labels in label_sets):
             yield check
@@ -146,6 +161,7 @@ def _check_core_controller(facts: Facts) -> Iterator[Row]:
     deployments = running(facts, CAPI)
     if not deployments:
         yield unknown(f"no Deployment runs {CAPI}; a Cluster can be deleted only if it runs as {expected}")
+
     for deployment in deployments:
         subject = describe(deployment)
         user = f"system:serviceaccount:{account_of(deployment).replace('/', ':')}"
@@ -153,5 +169,5 @@ def _check_core_controller(facts: Facts) -> Iterator[Row]:
         if option(deployment, "kubeconfig", image=CAPI):
             yield unknown(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
         elif not is_allowed:
-            seen = f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
-            yield bad(seen, f"set clusterApiUser: {user} {EXPORT}")
+            message = f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
+            yield bad(message, f"set clusterApiUser: {user} {EXPORT}")

@@ -31,7 +31,7 @@ from workflows.holding.gaps import EXPORT, Evidence, Gap, Subject, annotations_o
 from workflows.holding.policy import Policy, read_policy
 from workflows.site import Cluster
 
-_DEPLOYMENTS = "kubectl get deployments -A -o wide"
+_LIST_DEPLOYMENTS = "kubectl get deployments -A -o wide"
 
 
 def clusters(facts: Facts) -> Iterator[Row]:
@@ -52,30 +52,32 @@ def clusters(facts: Facts) -> Iterator[Row]:
 
 
 def _check_control_plane(facts: Facts, cluster: Cluster, live_cluster: Object) -> Row:
-    where = f"{cluster.namespace}/{cluster.name}"
+    """Check that the control plane which the Cluster references exists, and belongs to the configured provider."""
+    cluster_name = f"{cluster.namespace}/{cluster.name}"
     configured = facts.site.provider_of(cluster)
     kind = text(live_cluster, "spec", "controlPlaneRef", "kind")
     name = text(live_cluster, "spec", "controlPlaneRef", "name")
     adapter = live_adapter(facts, cluster)
     if adapter:
         provider = adapter.provider
-        seen = f"{kind} {name}"
+        message = f"{kind} {name}"
     else:
         provider = registry.OTHER
-        seen = registry.unsupported(kind) if kind else "no control plane"
+        message = registry.unsupported(kind) if kind else "no control plane"
 
     if provider != configured:
         fix = f"set controlPlaneProvider: {provider} {EXPORT}"
-        return bad(f"Cluster {where}: {seen}, but controlPlaneProvider is {configured}", fix)
+        return bad(f"Cluster {cluster_name}: {message}, but controlPlaneProvider is {configured}", fix)
     if adapter is None:
-        submit = f"capi-rollout submit --cluster {where} --scope workers"
-        return unknown(f"{where}: {seen}; only its workers are rolled out", submit)
+        submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
+        return unknown(f"{cluster_name}: {message}; only its workers are rolled out", submit)
+
     matches = [pool for pool in facts.all(adapter.kind, cluster.namespace) if text(pool, "metadata", "name") == name]
     if not matches:
-        return bad(f"Cluster {where} has no {seen}")
+        return bad(f"Cluster {cluster_name} has no {message}")
     if adapter.labelled and label(matches[0], CLUSTER_LABEL) != cluster.name:
-        return bad(f"Cluster {where} has no {kind} with the label {CLUSTER_LABEL}")
-    return good(f"{where}, {seen}")
+        return bad(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")
+    return good(f"{cluster_name}, {message}")
 
 
 def live_adapter(facts: Facts, cluster: Cluster) -> Adapter | None:
@@ -91,39 +93,45 @@ def live_adapter(facts: Facts, cluster: Cluster) -> Adapter | None:
 
 
 def talos(facts: Facts) -> Iterator[Row]:
-    used = [adapter for adapter in facts.adapters if isinstance(adapter, Talos)]
-    for adapter in used:
+    """Report the API versions of the Talos providers, and compare a configured talosctl with the bootstrap provider."""
+    talos_adapters = [adapter for adapter in facts.adapters if isinstance(adapter, Talos)]
+    for adapter in talos_adapters:
         yield good(", ".join(f"{kind} {facts.version(kind)}" for kind in adapter.kinds))
-    if not used:
+    if not talos_adapters:
         yield good("not needed: no cluster uses them")
     elif image := facts.site.preconditions.talosctl:
         yield _check_talosctl(facts, image.tag)
 
 
 def _check_talosctl(facts: Facts, tag: str) -> Row:
-    """Check that talosctl accepts no key that the bootstrap provider, which parses the patches, does not know."""
+    """Warn if talosctl is newer than the Talos release on which the bootstrap provider is built.
+
+    Runs validate config patches with talosctl. A newer one may accept a key that the provider then rejects.
+    """
     versions = []
     for deployment in running(facts, PROVIDER_IMAGE):
         image = text(container_of(deployment, PROVIDER_IMAGE) or {}, "image")
         if version := releases.built_on(image):
             versions.append(version)
+
     talosctl_version = minor(tag)
     if not versions or talosctl_version is None:
         subject = f"talosctl {tag}" if versions else "the bootstrap provider's image"
-        return unknown(f"the Talos version of {subject} is unknown, so they are not compared", _DEPLOYMENTS)
+        return unknown(f"the Talos version of {subject} is unknown, so they are not compared", _LIST_DEPLOYMENTS)
 
     oldest = min(versions)
-    seen = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.label(oldest)}"
+    message = f"talosctl {tag}; the bootstrap provider is built on Talos {releases.label(oldest)}"
     if talosctl_version <= oldest:
-        return good(seen)
+        return good(message)
     fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {releases.label(oldest)} release {EXPORT}"
-    return unknown(f"{seen}, and may refuse a patch that talosctl accepts", fix)
+    return unknown(f"{message}, and may refuse a patch that talosctl accepts", fix)
 
 
 def control_plane_gap(facts: Facts, cluster: Cluster, *, applied: bool) -> Gap | None:
-    """Return why the gate cannot hold the control plane, or None. Raises KubeError.
+    """Return why the gate cannot hold the control plane, or None if it can. Raises KubeError.
 
-    The policy that `export` would write is always judged. With `applied`, so is the one in the cluster.
+    This always examines the policy that `export` would write. If `applied` is true, it also examines the policy that is
+    installed in the cluster.
     """
     adapter = live_adapter(facts, cluster)
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
@@ -132,10 +140,11 @@ def control_plane_gap(facts: Facts, cluster: Cluster, *, applied: bool) -> Gap |
     if live_cluster is None:
         return gap_of(pool, replace(evidence, inactive="the Cluster does not exist"))
 
-    # The config file is judged first, because the further evidence may be unreadable.
+    # Look for a gap in the config file first, because reading the Machines or Deployments may raise an error.
     gap = gap_of(pool, evidence)
     if gap or adapter is None:
         return gap
+
     evidence = _add_provider_evidence(evidence, facts, cluster, adapter)
     policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace)) if applied else None
     gap = gap_of(pool, evidence)
@@ -155,7 +164,7 @@ def _add_provider_evidence(evidence: Evidence, facts: Facts, cluster: Cluster, a
     in_namespace = facts.all(MACHINE, cluster.namespace)
     machines = [machine for machine in in_namespace if label(machine, CLUSTER_LABEL) == cluster.name]
     evidence = replace(
-        evidence, annotations=annotations_of(machines), controllers=_controllers(facts, cluster, adapter)
+        evidence, annotations=annotations_of(machines), controllers=_find_controllers(facts, cluster, adapter)
     )
     account = facts.site.service_account_of(cluster)
     if not account or not isinstance(adapter.gate, DeleteGate):
@@ -166,18 +175,21 @@ def _add_provider_evidence(evidence: Evidence, facts: Facts, cluster: Cluster, a
 
 def gateable(facts: Facts, cluster: Cluster) -> Iterator[Row]:
     """Check that the applied policy holds the cluster's control plane."""
-    where = f"{cluster.namespace}/{cluster.name}"
+    cluster_name = f"{cluster.namespace}/{cluster.name}"
     adapter = facts.site.adapter_of(cluster)
     if cluster.exempt.control_plane:
-        yield good(f"{where}: not needed, its control plane is exempt")
+        yield good(f"{cluster_name}: not needed, its control plane is exempt")
     elif gap := control_plane_gap(facts, cluster, applied=True):
-        yield Row(Mark.BAD if gap.is_fault else Mark.UNKNOWN, str(gap), gap.fix, gap.upgrade).about(where)
+        mark = Mark.BAD if gap.is_fault else Mark.UNKNOWN
+        yield Row(mark, str(gap), next=gap.fix, upgrade=gap.upgrade).about(cluster_name)
     elif adapter:
-        rows = [*controller_rows(adapter, _controllers(facts, cluster, adapter)), *_applied_account(facts, cluster)]
-        yield from (row.about(where) for row in rows)
+        controllers = _find_controllers(facts, cluster, adapter)
+        rows = [*controller_rows(adapter, controllers), *_check_policy_account(facts, cluster)]
+        yield from (row.about(cluster_name) for row in rows)
 
 
-def _applied_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+def _check_policy_account(facts: Facts, cluster: Cluster) -> Iterator[Row]:
+    """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
     account = facts.site.service_account_of(cluster)
     policy = facts.get(POLICY, EVERYWHERE, policy_name(cluster.namespace))
     if account and policy and read_policy(policy, cluster.name).account != account:
@@ -190,19 +202,23 @@ def of_watched_clusters(facts: Facts) -> Iterator[Row]:
         adapter = facts.site.adapter_of(cluster)
         if adapter and isinstance(adapter.gate, AnnotationGate) and not facts.site.enforces(cluster):
             pool = Subject(adapter.kind.name, "", Scope.CONTROL_PLANE, (adapter.provider,))
-            gap = gap_of(pool, Evidence(controllers=_controllers(facts, cluster, adapter)))
+            gap = gap_of(pool, Evidence(controllers=_find_controllers(facts, cluster, adapter)))
             if gap and gap.upgrade:
-                row = Row(Mark.UNKNOWN, f"{pool} {gap.cause}", gap.fix, gap.upgrade)
+                row = Row(Mark.UNKNOWN, f"{pool} {gap.cause}", next=gap.fix, upgrade=gap.upgrade)
                 yield row.about(f"{cluster.namespace}/{cluster.name}")
 
 
-def _controllers(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
+def _find_controllers(facts: Facts, cluster: Cluster, adapter: Adapter) -> tuple[Controller, ...]:
     deployments = provider_deployments(adapter, facts.all(DEPLOYMENT, EVERYWHERE), cluster.namespace)
     return tuple(controller_of(deployment, adapter) for deployment in deployments)
 
 
 def controller_rows(adapter: Adapter, controllers: tuple[Controller, ...]) -> Iterator[Row]:
-    """For a provider without a gap, yield what shows that the gate holds it, or what is missing to show that."""
+    """Yield a row for each controller of a provider that has no known gap.
+
+    A gate on DELETE requests depends on the controller's ServiceAccount, and any other gate on its version. The row is
+    a pass if that value is known, and a warning otherwise.
+    """
     if not controllers:
         yield unknown(f"no Deployment runs {adapter.image}; it may not be gated")
     for controller in controllers:

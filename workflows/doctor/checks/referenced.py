@@ -20,33 +20,37 @@ def templates(facts: Facts) -> Iterator[Row]:
 
 
 def _check_reference(facts: Facts, reference: HookTemplate, hook: str) -> Row:
+    """Check that the referenced template exists, and that neither it nor its callees use a reserved account."""
     kind, namespace, name = reference.owner
     subject = f"hook {hook}: template {reference.name} of {kind.name} {name}"
     owner = facts.get(kind, namespace, name) or {}
-    by_name = {text(template, "name"): template for template in items(owner, "spec", "templates")}
-    if reference.name not in by_name:
+    templates_by_name = {text(template, "name"): template for template in items(owner, "spec", "templates")}
+    if reference.name not in templates_by_name:
         return unknown(f"{subject} does not exist", f"kubectl get {kind.resource} -A")
 
-    template = by_name.pop(reference.name)
-    reserved = RESERVED_ACCOUNTS.intersection(_accounts(template, by_name))
-    if not reserved:
+    template = templates_by_name.pop(reference.name)
+    reserved_accounts = RESERVED_ACCOUNTS.intersection(_find_accounts(template, templates_by_name))
+    if not reserved_accounts:
         return good(f"{subject} exists")
+
     kubectl = f"kubectl -n {namespace}" if namespace else "kubectl"
-    seen = f"{subject} runs as {min(reserved)}, which belongs to the orchestrator"
-    return bad(seen, f"{kubectl} edit {kind.resource} {name}")
+    message = f"{subject} runs as {min(reserved_accounts)}, which belongs to the orchestrator"
+    return bad(message, f"{kubectl} edit {kind.resource} {name}")
 
 
-def _accounts(template: Object, unseen: dict[str, Object]) -> Iterator[str]:
+def _find_accounts(template: Object, unvisited: dict[str, Object]) -> Iterator[str]:
     """Yield the ServiceAccounts of a template and of those it calls in the same WorkflowTemplate.
 
     A further `templateRef` is not followed.
     """
     yield from accounts_in(dict(template))
+
     calls = []
     for parallel_steps in template.get("steps") or ():
         calls += parallel_steps
     calls += items(template, "dag", "tasks")
+
     for call in calls:
         # Templates may call each other, so each one is taken out when it is visited.
-        callee = unseen.pop(text(call, "template"), mapping(call, "inline"))
-        yield from _accounts(callee, unseen)
+        callee = unvisited.pop(text(call, "template"), mapping(call, "inline"))
+        yield from _find_accounts(callee, unvisited)

@@ -40,17 +40,19 @@ def blocking(facts: Facts) -> Iterator[Row]:
         if _is_late_to_start(facts, run):
             rows.append(unknown(f"{name}: {NOT_STARTED}"))
     rows += [_suspension_row(run) for run in open_runs.values() if is_suspended(run)]
+
     yield from rows
     if not rows:
         yield good(f"{len(open_runs)} active" if open_runs else "none active")
 
 
 def _suspension_row(run: Object) -> Row:
-    cluster = f"--cluster {label(run, 'capi-rollout/namespace')}/{label(run, 'capi-rollout/cluster')}"
+    """Return a warning for a suspended run, or a failure if it was also stopped and so can never end."""
+    cluster_flag = f"--cluster {label(run, 'capi-rollout/namespace')}/{label(run, 'capi-rollout/cluster')}"
     if text(run, "spec", "shutdown"):
-        seen = f"{describe(run)} was stopped, but cannot end while it is suspended in Argo"
-        return bad(seen, f"capi-rollout stop {cluster}")
-    return unknown(f"{describe(run)} is suspended in Argo, so newer runs wait", f"capi-rollout explain {cluster}")
+        message = f"{describe(run)} was stopped, but cannot end while it is suspended in Argo"
+        return bad(message, f"capi-rollout stop {cluster_flag}")
+    return unknown(f"{describe(run)} is suspended in Argo, so newer runs wait", f"capi-rollout explain {cluster_flag}")
 
 
 def _is_late_to_start(facts: Facts, run: Object) -> bool:
@@ -64,11 +66,14 @@ def _describe_stall(facts: Facts, lease: Object, namespace: str, open_runs: dict
     Finished runs in other namespaces are reported.
     """
     holder = Holder.parse(text(lease, "spec", "holderIdentity"))
-    renewed = instant(lease, "spec", "renewTime")
-    if holder is None or renewed is None or facts.now - renewed <= STALLED_AFTER:
+    renewed_at = instant(lease, "spec", "renewTime")
+    if holder is None or renewed_at is None or facts.now - renewed_at <= STALLED_AFTER:
         return None
+
     run = open_runs.get(holder.workflow)
     if holder.namespace == namespace and (run is None or waiting_since(run) or is_suspended(run)):
-        return None  # a run may queue again after a suspension
-    silence = format_duration(facts.now - renewed)
-    return f"{holder.namespace}/{holder.workflow} holds {describe(lease)} and has not renewed it for {silence}"
+        return None  # a finished, queued or suspended run has no step that would renew the Lease
+
+    time_since_renewal = format_duration(facts.now - renewed_at)
+    run_name = f"{holder.namespace}/{holder.workflow}"
+    return f"{run_name} holds {describe(lease)} and has not renewed it for {time_since_renewal}"

@@ -23,7 +23,7 @@ from workflows.doctor.expected import trigger_parts
 from workflows.doctor.facts import Facts
 from workflows.doctor.kinds import EVENT_BUS, POD, SENSOR
 from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.sensor import NAME as TRIGGER
+from workflows.sensor import NAME as TRIGGER_NAME
 from workflows.sensor import runs_namespace
 
 BY_HAND = "events.enabled is false: no event starts a run"
@@ -39,29 +39,31 @@ def parts(facts: Facts) -> Iterator[Row]:
     if not site.events.enabled:
         yield good(BY_HAND)
         return
-    yield _check_part(facts, EVENT_BUS, site.events.event_bus.name)
+    yield _check_object(facts, EVENT_BUS, site.events.event_bus.name)
     for kind, name in trigger_parts(site):
-        yield _check_part(facts, kind, name)
+        yield _check_object(facts, kind, name)
 
 
-def _check_part(facts: Facts, kind: Kind, name: str) -> Row:
+def _check_object(facts: Facts, kind: Kind, name: str) -> Row:
+    """Check that one EventBus, Sensor or EventSource exists, belongs to this installation, and is ready."""
     site = facts.site
     namespace = site.trigger_namespace
     subject = f"{kind} {namespace}/{name}"
-    part = facts.get(kind, namespace, name)
-    if part is None:
+    applied = facts.get(kind, namespace, name)
+    if applied is None:
         is_exported = kind is not EVENT_BUS or site.events.event_bus.jetstream
         return bad(f"{subject} does not exist", GRANT if is_exported else NAME_THE_BUS)
-    if kind is SENSOR and runs_namespace(part) not in ("", site.argo.namespace):
-        return bad(f"{subject} starts runs in {runs_namespace(part)}, not in {site.argo.namespace}", OWN_BUS)
+    if kind is SENSOR and runs_namespace(applied) not in ("", site.argo.namespace):
+        return bad(f"{subject} starts runs in {runs_namespace(applied)}, not in {site.argo.namespace}", OWN_BUS)
+
     pods = [pod for pod in facts.all(POD, namespace) if label(pod, f"{kind.name.lower()}-name") == name]
-    if reason := _why_not_ready(part, pods, needs_pods=kind is not EVENT_BUS):
+    if reason := _why_not_ready(applied, pods, needs_pods=kind is not EVENT_BUS):
         return bad(f"{subject}: {reason}", f"kubectl -n {namespace} describe {kind.resource} {name}")
     return good(f"{subject} is ready")
 
 
 def lacks_its_bus(facts: Facts) -> bool:
-    """Return whether the trigger needs an EventBus that is neither exported nor there."""
+    """Return whether the trigger needs an EventBus that does not exist, and that `export` does not generate."""
     site = facts.site
     bus = site.events.event_bus
     if not site.has_trigger or bus.jetstream:
@@ -72,10 +74,10 @@ def lacks_its_bus(facts: Facts) -> bool:
         return False
 
 
-def _why_not_ready(part: Object, pods: list[Object], *, needs_pods: bool) -> str | None:
+def _why_not_ready(applied: Object, pods: list[Object], *, needs_pods: bool) -> str | None:
     """Return why an Argo Events object or its pods are not ready, or None. An external EventBus may have no pods."""
     hint = "is the Argo Events controller running?"
-    conditions = items(part, "status", "conditions")
+    conditions = items(applied, "status", "conditions")
     if not conditions:
         return f"status is not True; {hint}"
     for condition in conditions:
@@ -83,6 +85,7 @@ def _why_not_ready(part: Object, pods: list[Object], *, needs_pods: bool) -> str
             reason = text(condition, "message") or text(condition, "reason")
             detail = f": {reason}" if reason else ""
             return f"{text(condition, 'type')} is not True{detail}; {hint}"
+
     if needs_pods and not pods:
         return "it has no pod"
     for pod in pods:
@@ -102,10 +105,12 @@ def last_event(facts: Facts) -> Iterator[Row]:
     if not site.events.enabled:
         yield good(BY_HAND)
         return
+
     runs = {text(run, "metadata", "name"): run for run in facts.all(WORKFLOW, site.argo.namespace)}
-    names = {(cluster.namespace, cluster.name) for cluster in site.clusters}
+    configured_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}
     if not facts.adapters:
         yield good("not needed: no cluster has a supported control plane")
+
     for namespace in site.namespaces:
         for control_plane in _control_planes(facts, namespace):
             generation = read_generation(control_plane)
@@ -113,7 +118,7 @@ def last_event(facts: Facts) -> Iterator[Row]:
                 yield unknown(str(generation))
             elif generation.cluster in site.untriggered_in(namespace):
                 yield good(f"not needed: cluster {namespace}/{generation.cluster} has trigger: false")
-            elif (namespace, generation.cluster) in names:
+            elif (namespace, generation.cluster) in configured_clusters:
                 yield _check_generation(facts, generation, runs.get(generation.run))
 
 
@@ -129,27 +134,33 @@ def _check_generation(facts: Facts, generation: ControlPlaneGeneration, run: Obj
     decision = judge(generation, run is not None, facts.now)
     if run is not None:
         return good(f"{generation} started {generation.run}, {text(run, 'metadata', 'creationTimestamp')}")
+
     lease = facts.get(LEASE, generation.namespace, lease_name(generation.cluster))
     if lease and generation.is_in(request_record_of(lease)):
         return good(f"{generation} needs no further run")
+
     submit = cli_hint("submit", generation.cluster, generation.namespace)
-    seen = f"{generation} {decision.why}"
+    message = f"{generation} {decision.why}"
     if decision.need is not Need.START:
-        return unknown(seen, submit)
-    namespace = facts.site.argo.namespace
-    if _is_newer(facts.get(SENSOR, facts.site.trigger_namespace, TRIGGER), generation):
+        return unknown(message, submit)
+
+    # The change should have started a run. It is no failure if the Sensor came later, or if another run covered it.
+    sensor = facts.get(SENSOR, facts.site.trigger_namespace, TRIGGER_NAME)
+    if _was_created_after(sensor, generation):
         return unknown(f"{generation} is older than the Sensor; the next change will test the trigger")
-    if any(_is_newer(run, generation) for run in facts.all(WORKFLOW, namespace) if _covers(run, generation)):
+    runs = facts.all(WORKFLOW, facts.site.argo.namespace)
+    if any(_was_created_after(run, generation) for run in runs if _covers_control_plane(run, generation)):
         return unknown(f"{generation}: its event was lost, but a run was started manually")
-    return bad(f"{seen}: its event was lost", submit)
+    return bad(f"{message}: its event was lost", submit)
 
 
-def _is_newer(resource: Object | None, generation: ControlPlaneGeneration) -> bool:
+def _was_created_after(resource: Object | None, generation: ControlPlaneGeneration) -> bool:
+    """Return whether the resource was created after the control plane's change. False if either time is unknown."""
     created_at = instant(resource or {}, "metadata", "creationTimestamp")
     return created_at is not None and generation.changed_at is not None and created_at > generation.changed_at
 
 
-def _covers(run: Object, generation: ControlPlaneGeneration) -> bool:
+def _covers_control_plane(run: Object, generation: ControlPlaneGeneration) -> bool:
     """Return whether the run includes this control plane."""
     return (
         label(run, f"{MARK}cluster") == generation.cluster

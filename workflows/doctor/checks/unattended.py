@@ -30,12 +30,13 @@ def backstop(facts: Facts) -> Iterator[Row]:
     namespace = facts.site.argo.namespace
     cron = facts.get(CRON_WORKFLOW, namespace, BACKSTOP)
     subject = f"CronWorkflow {namespace}/{BACKSTOP}"
-    if not facts.site.backstop and cron:  # `kubectl apply` deletes nothing
+
+    if not facts.site.backstop and cron:  # `kubectl apply` does not delete what is no longer exported
         delete = f"kubectl -n {namespace} delete {CRON_WORKFLOWS} {BACKSTOP}"
         yield unknown(f"backstop is false, but {subject} is left over, and can still start runs", delete)
     elif not facts.site.backstop:
-        seen = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
-        yield unknown(seen, "set `backstop: continue` in rollout.yaml")
+        message = "backstop is false, so nothing continues an interrupted rollout, or announces a held change"
+        yield unknown(message, "set `backstop: continue` in rollout.yaml")
     elif cron is None:
         yield bad(f"{subject} does not exist", GRANT)
     elif at(cron, "spec", "suspend"):
@@ -48,37 +49,39 @@ def expiries(facts: Facts) -> Iterator[Row]:
     """Warn of each talosconfig, kubeconfig and machine certificate that expires soon."""
     site = facts.site
     rows = []
-    machines = _machine_dates(facts)
+    expiries_by_cluster = _certificate_expiries(facts)
     for cluster in site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        talosconfigs = _files(facts, cluster, talos_secrets(site))
-        kubeconfigs = _files(facts, cluster, kubeconfig_secrets(site, cluster))
-        dates = read_dates(talosconfigs, kubeconfigs, machines.get(name, {}))
+        talosconfigs = _read_credential_files(facts, cluster, talos_secrets(site))
+        kubeconfigs = _read_credential_files(facts, cluster, kubeconfig_secrets(site, cluster))
+        dates = read_dates(talosconfigs, kubeconfigs, expiries_by_cluster.get(name, {}))
+
         parameters = Parameters(
             cluster_name=cluster.name, cluster_namespace=cluster.namespace, workflow_namespace=site.argo.namespace
         )
         for finding in expiring(dates, parameters, facts.now):
-            rows.append(unknown(finding.text, _as_one_line(finding.remedies[0])).about(name))
+            rows.append(unknown(finding.text, _format_remedy(finding.remedies[0])).about(name))
     yield from rows or [good(f"no known expiry within {NOTICE.days} days")]
 
 
-def _as_one_line(remedy: Remedy) -> str:
-    by_hand = [step.text for step in remedy.steps if not step.command]
-    return " && ".join(remedy.commands) + (f"  # first: {'; '.join(by_hand)}" if by_hand else "")
+def _format_remedy(remedy: Remedy) -> str:
+    """Return the remedy's commands as one shell line, with its manual steps in a trailing comment."""
+    manual_steps = [step.text for step in remedy.steps if not step.command]
+    return " && ".join(remedy.commands) + (f"  # first: {'; '.join(manual_steps)}" if manual_steps else "")
 
 
-def _files(facts: Facts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
+def _read_credential_files(facts: Facts, cluster: Cluster, secrets: Iterable[str]) -> dict[str, bytes]:
     """Return the cluster's file in each of these Secrets, by the name of the Secret."""
     files = {}
     key = talosconfig_key(cluster.namespace, cluster.name)
     for name in secrets:
-        with suppress(ValueError):  # the checks of the credentials themselves report that
+        with suppress(ValueError):  # invalid base64, which the checks of the credentials report
             secret = facts.get(SECRET, facts.site.argo.namespace, name) or {}
             files[name] = base64.b64decode(text(secret, "data", key))
     return files
 
 
-def _machine_dates(facts: Facts) -> dict[str, dict[str, datetime]]:
+def _certificate_expiries(facts: Facts) -> dict[str, dict[str, datetime]]:
     """Return when the certificates of each Machine expire, by the NAMESPACE/NAME of its Cluster."""
     dates: dict[str, dict[str, datetime]] = {}
     for namespace in facts.site.namespaces:

@@ -14,20 +14,23 @@ from workflows.site import Cluster, Site
 
 
 def applications(facts: Facts) -> Iterator[Row]:
+    """Yield a row for each cluster whose control plane has Sidero Labs' Talos provider."""
     if not facts.undrained:
         yield good("not needed: no control plane has Sidero Labs' Talos provider")
     for cluster in facts.site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
         if name in facts.undrained:
-            yield _row(facts.site, cluster, facts.undrained[name]).about(name)
+            yield _check_cluster(facts.site, cluster, facts.undrained[name]).about(name)
 
 
-def _row(site: Site, cluster: Cluster, undrained: Undrained) -> Row:
+def _check_cluster(site: Site, cluster: Cluster, undrained: Undrained) -> Row:
     """Return the result for one cluster. If its pods could not be read, advise how to give runs access to them."""
     if not undrained.warning:
         return good("the control-plane Nodes are tainted, and run no application")
     if not undrained.error:
         return unknown(undrained.warning, f"move the applications to workers,\nor follow {DRAIN_HOOK}")
+
+    # The pods could not be read.
     if not site.enforces(cluster):
         # No command would clear this warning, because `connect` grants no access to pods in watch mode.
         return good("not enabled: its pods are not read in watch mode")

@@ -13,23 +13,26 @@ from workflows.doctor.rows import Mark, Row, good, unknown
 
 
 def accounted(facts: Facts) -> Iterator[Row]:
-    """Report each cluster's survey, or the error message that takes its place if the volumes were unreadable."""
+    """Report each cluster's unaccounted volumes, or the error if its volumes could not be read."""
     for cluster, survey in facts.volumes.items():
         if isinstance(survey, str):
-            seen = f"{cluster}: its volumes could not be read from this machine: {survey}"
-            yield unknown(seen, f"capi-rollout drill --cluster {cluster}")
+            message = f"{cluster}: its volumes could not be read from this machine: {survey}"
+            yield unknown(message, f"capi-rollout drill --cluster {cluster}")
         else:
-            yield from _rows(cluster, survey)
+            yield from _report_survey(cluster, survey)
     if not facts.volumes:
         yield good("not enabled: runs read no volumes without enforce and preconditions.allVolumes")
 
 
-def _rows(cluster: str, survey: Survey) -> Iterator[Row]:
+def _report_survey(cluster: str, survey: Survey) -> Iterator[Row]:
+    """Yield a row for each open question. It is a failure if those volumes would hold a rollout, else a warning."""
     for question in survey.questions:
-        lines = ";\nor ".join(answer.text for answer in question.answers)
+        alternatives = ";\nor ".join(answer.text for answer in question.answers)
         mark = Mark.BAD if question.holds else Mark.UNKNOWN
-        yield Row(mark, f"{cluster}: {question.text}", f"{lines};\nthen run `capi-rollout install`")
+        yield Row(mark, f"{cluster}: {question.text}", f"{alternatives};\nthen run `capi-rollout install`")
     if survey.claims:
         yield unknown(f"{cluster}: {local_claims_note(survey.claims, held=True)}")
-    if survey == Survey():
+
+    is_empty = survey == Survey()
+    if is_empty:
         yield good(f"{cluster}: every bound volume is accounted for")

@@ -18,7 +18,7 @@ _APPLY_CRD = f"capi-rollout export && kubectl apply -f overlay/management/capi-r
 
 
 def comparison(facts: Facts) -> Iterator[Row]:
-    """Check the CRD if the key is true. Warn if the key is absent, but accept an explicit false."""
+    """Check the CRD if `preconditions.workloads` is true. Warn if the key is absent, but accept an explicit false."""
     preconditions = facts.site.preconditions
     if not facts.site.enforced:
         yield good("not needed: no cluster is in enforce mode")
@@ -32,7 +32,10 @@ def comparison(facts: Facts) -> Iterator[Row]:
 
 
 def _check_crd(facts: Facts) -> Row:
-    # The gate's probe accepts an earlier CRD, which is enough without this key.
+    """Check that the applied CRD declares every field of this release's CRD.
+
+    The gate's probe does not detect an older CRD, because the gate itself works without the newer fields.
+    """
     applied = facts.get(CRD, EVERYWHERE, crd.NAME)
     if applied is None:
         return bad(f"CRD {crd.NAME} does not exist", _APPLY_CRD)
@@ -49,6 +52,7 @@ def _declared_fields(definition: Object) -> set[str]:
 
 
 def _field_paths(schema: Object, parent: str = "") -> Iterator[str]:
+    """Yield the dotted path of each field in an OpenAPI schema, such as `.status.permits.uid`."""
     for key in ("items", "additionalProperties"):  # the elements of a list, and the values of a map
         if element := mapping(schema, key):
             yield from _field_paths(element, parent)
