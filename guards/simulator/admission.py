@@ -42,11 +42,13 @@ class Admission:
     """
 
     def __init__(self, seconds: Callable[[], float], wall: Callable[[], datetime]) -> None:
+        """Take two clocks: the elapsed simulated seconds, and the API server's wall-clock time."""
         self._seconds = seconds
         self._wall = wall
         self.has_clock = True
         """False for the policy of an earlier release, which ignores every expiry."""
         self.bound = False
+        """Whether the policy has a binding, and so is in effect."""
         self.gates_delete = False
         """Whether the simulated policy also gates Machine deletion, as it does for community Talos and kubeadm."""
         self.hook = ETCD_HOOK
@@ -92,16 +94,18 @@ class Admission:
             granted_at = entry.get("grantedAt") or entry.get("at")
             if not granted_at or not updating:
                 return True
-            return updating.since < datetime.fromisoformat(granted_at)  # a later in-place update has used it
+            # If an in-place update has begun or ended since the grant, that update has used the permit.
+            return updating.since < datetime.fromisoformat(granted_at)
 
-        return self._apply_binding(machine.deleted is not None or self._admits(machine, is_unspent, delete=delete))
+        is_valid = machine.deleted is not None or self._admits(machine, is_unspent, delete=delete)
+        return self._apply_binding(is_valid)
 
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine."""
         if not self.gates_delete:
             return True
-        is_free = self.hook not in machine.annotations or _is_remediated(machine)
-        return self._apply_binding(is_free or self.admits_leaving(machine, delete=True))
+        needs_no_permit = self.hook not in machine.annotations or _is_remediated(machine)
+        return self._apply_binding(needs_no_permit or self.admits_leaving(machine, delete=True))
 
     def admits_replicas(self, machine_set: SetRecord, replicas: int, ready: int = 0) -> bool:
         """Return whether the controller may scale the MachineSet to `replicas`.
@@ -111,25 +115,30 @@ class Admission:
         pool = machine_set.deployment
         existing = machine_set.status.get("replicas")
         keeps_all = isinstance(existing, int) and replicas >= existing
-        scales_down = pool.name in self.held and replicas < machine_set.replicas and not keeps_all
-        removes = scales_down or replicas < min(machine_set.replicas, pool.replicas)
+        scales_down = replicas < machine_set.replicas
+        is_held_scale_down = pool.name in self.held and scales_down and not keeps_all
+        is_rollout_step = scales_down and replicas < pool.replicas
+        removes_machines = is_held_scale_down or is_rollout_step
 
         def covers(entry: Object) -> bool:
             unchanged = entry.get("generation") == machine_set.generation and entry.get("ready", ready) == ready
             return unchanged and replicas >= entry["floor"]
 
-        return self._apply_binding(not removes or machine_set.deleted is not None or self._admits(machine_set, covers))
+        needs_permit = removes_machines and machine_set.deleted is None
+        return self._apply_binding(not needs_permit or self._admits(machine_set, covers))
 
     def admits_current(self, pool: Pool, machine_set: str) -> bool:
         """Return whether the controller may switch to this MachineSet, by creating it or by raising its revision."""
         status = self.cached.status or {}
         current = status.get("currentSets", {}).get(pool.name, machine_set)
-        return self._apply_binding(current == machine_set or self._is_open(pool) or self._current_sets_expired(status))
+        may_switch = current == machine_set or self._is_ungated(pool) or self._current_sets_expired(status)
+        return self._apply_binding(may_switch)
 
     def _apply_binding(self, is_valid: bool) -> bool:
-        """Return whether a write that the policy matches is admitted.
+        """Return whether a write is admitted, given whether it passes the policy's validation.
 
-        Without the RolloutPermit none is, not even in an exempt pool: the binding denies before the policy is asked.
+        Without a binding every write is admitted. If the RolloutPermit is missing, the binding denies every write
+        before the policy is evaluated, even in an exempt pool.
         """
         return not self.bound or (self.cached.status is not None and is_valid)
 
@@ -140,38 +149,42 @@ class Admission:
         permit cannot be used for a newer spec.
         """
         expiries = [status.get("currentSetsExpireAt")]
-        expiries += [permit.get("expiresAt") for permit in _unrevoked(status) if permit["kind"] == "MachineSet"]
-        return all(self._has_passed(expiry) for expiry in expiries)
+        expiries += [permit.get("expiresAt") for permit in _unrevoked_permits(status) if permit["kind"] == "MachineSet"]
+        return all(self._has_expired(expiry) for expiry in expiries)
 
-    def _has_passed(self, expiry: str | None) -> bool:
+    def _has_expired(self, expiry: str | None) -> bool:
         return self.has_clock and expiry is not None and self._wall() >= datetime.fromisoformat(expiry)
 
-    def _overrides(self, *, delete: bool) -> Object:
-        """Return the overrides in effect. A DELETE has no clock, so one with an expiry does not admit it."""
+    def _active_overrides(self, *, delete: bool) -> Object:
+        """Return the overrides in effect by KIND/NAME. An override with an expiry never admits a DELETE."""
         status = self.cached.status or {}
         in_effect = {}
         for target, entry in (status.get("overrides") or {}).items():
             if delete and self.has_clock and "expiresAt" in entry:
                 continue
-            if not self._has_passed(entry.get("expiresAt")):
+            if not self._has_expired(entry.get("expiresAt")):
                 in_effect[target] = entry
         return in_effect
 
     def _admits(self, record: Record, covers: Callable[[Object], bool], *, delete: bool = False) -> bool:
-        """Return whether a permit or an override `covers` the write to this object, or its pool needs neither."""
-        entries = _unrevoked(self.cached.status or {})
+        """Return whether the write to this object has a permit or an override, or its pool needs neither.
+
+        `covers` decides whether one permit or override for the object allows this particular write.
+        """
+        entries = _unrevoked_permits(self.cached.status or {})
         if not delete:  # a DELETE has no clock
-            entries = [permit for permit in entries if not self._has_passed(permit.get("expiresAt"))]
-        override = self._overrides(delete=delete).get(f"{record.kind}/{record.name}")
+            entries = [permit for permit in entries if not self._has_expired(permit.get("expiresAt"))]
+        override = self._active_overrides(delete=delete).get(f"{record.kind}/{record.name}")
         if override is not None:
             entries.append({"uid": record.uid} | override)
+
         if any(entry["uid"] == record.uid and covers(entry) for entry in entries):
             return self.deliver(record)
-        return self._is_open(record.owner, delete=delete)
+        return self._is_ungated(record.owner, delete=delete)
 
-    def _is_open(self, owner: Record | None, *, delete: bool = False) -> bool:
+    def _is_ungated(self, owner: Record | None, *, delete: bool = False) -> bool:
         """Return whether this owner, or one above it, is exempt or has an override."""
-        overrides = self._overrides(delete=delete)
+        overrides = self._active_overrides(delete=delete)
         while owner is not None:
             if f"{owner.kind}/{owner.name}" in overrides or (isinstance(owner, Pool) and owner.name in self.exempt):
                 return True
@@ -182,18 +195,20 @@ class Admission:
         """Raise Invalid if the policy rejects this write to the RolloutPermit's status."""
         if not self.bound:
             return
-        denied = "ValidatingAdmissionPolicy denied request:"
+
+        prefix = "ValidatingAdmissionPolicy denied request:"
         if self.cached.status is None:
-            raise Invalid(f"{denied} no params found for policy binding with `Deny` parameterNotFoundAction")
+            raise Invalid(f"{prefix} no params found for policy binding with `Deny` parameterNotFoundAction")
         if "probe" in status:
-            raise Invalid(f"{denied} {self._answer_to_probe(status)}")
-        expiries = {}
+            raise Invalid(f"{prefix} {self._answer_to_probe(status)}")
+
+        old_expiries = {}
         for permit in old.get("permits") or []:
-            expiries[permit["uid"], permit.get("grantedAt")] = permit.get("expiresAt")
-        for permit in _unrevoked(status):
-            before = expiries.get((permit["uid"], permit.get("grantedAt")))
-            if self._has_passed(before) and permit.get("expiresAt") != before:
-                raise Invalid(f"{denied} an expired permit cannot be renewed")
+            old_expiries[permit["uid"], permit.get("grantedAt")] = permit.get("expiresAt")
+        for permit in _unrevoked_permits(status):
+            old_expiry = old_expiries.get((permit["uid"], permit.get("grantedAt")))
+            if self._has_expired(old_expiry) and permit.get("expiresAt") != old_expiry:
+                raise Invalid(f"{prefix} an expired permit cannot be renewed")
 
     def _answer_to_probe(self, status: Object) -> str:
         """Return the denial from which a run learns that the gate is live, and what it can do."""
@@ -210,5 +225,5 @@ def _is_remediated(machine: MachineRecord) -> bool:
     return machine.reports("HealthCheckSucceeded", "False") and machine.reports("OwnerRemediated", "False")
 
 
-def _unrevoked(status: Object) -> list[Object]:
+def _unrevoked_permits(status: Object) -> list[Object]:
     return [permit for permit in status.get("permits") or [] if "revokedAt" not in permit]

@@ -8,15 +8,15 @@ from guards.simulator.state import State
 
 RESYNC = 600.0
 """Seconds between periodic reconciles, which cap the back-off."""
-_MIN_DELAY = 1
-_BASE_DELAY = 0.005
-"""The seconds that are added to _MIN_DELAY after the first failure. They double with each further one."""
+_MIN_DELAY_SECONDS = 1
+_BASE_DELAY_SECONDS = 0.005
+"""The seconds that are added to _MIN_DELAY_SECONDS after the first failure. They double with each further one."""
 _MAX_DOUBLINGS = 20
 
 
 def back_off(world: State, pool: Pool) -> None:
     """Count a failed reconcile of the pool, and schedule the next attempt."""
-    delay = _MIN_DELAY + _BASE_DELAY * 2 ** min(pool.failures, _MAX_DOUBLINGS)
+    delay = _MIN_DELAY_SECONDS + _BASE_DELAY_SECONDS * 2 ** min(pool.failures, _MAX_DOUBLINGS)
     pool.failures += 1
     until_resync = RESYNC - world.engine.seconds % RESYNC
     world.requeue(pool, min(delay, until_resync))

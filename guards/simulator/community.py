@@ -45,12 +45,15 @@ def reconcile_community(world: State, pool: Pool) -> None:
     """
     if world.is_paused(pool) or world.provider_down:
         return
+
     machines = world.machines(pool)
     add_hooks(world, machines, ETCD_HOOK)
-    _serve_hook(world, machines)
+    _handle_pre_terminate_hook(world, machines)
     if all(machine.node_seen for machine in machines):
         world.etcd.audit({machine.hostname for machine in machines})
-    write_status(world, pool, machines, resized=_scale(world, pool, machines))
+
+    scaling_message = _scale(world, pool, machines)
+    write_status(world, pool, machines, resized=scaling_message)
 
 
 def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
@@ -59,22 +62,26 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
     Return the message of the Resized=False condition, or "" if no scaling is needed.
     """
     outdated = outdated_in(pool, machines)
-    if pool.in_place and _updates_in_place(world, machines, outdated):
+    if pool.in_place and _try_update_in_place(world, machines, outdated):
         outdated = []
+
     counts = f"control plane to {pool.replicas} replicas (actual {len(machines)})"
-    if len(machines) < pool.replicas + (surge_of(pool) if outdated else 0):
-        failure = _preflight(world, machines)
+    surge = surge_of(pool) if outdated else 0
+    if len(machines) < pool.replicas + surge:
+        failure = _preflight_failure(world, machines)
         if not failure:
             created = create_machine(world, pool, pool.template, pool)
             add_hooks(world, [created], ETCD_HOOK)
             provision(world, created)
         return f"Scaling up {counts}: {failure}".removesuffix(": ")
+
     if not outdated and len(machines) <= pool.replicas:
         return ""
     if len(machines) == 1:
         return "Cannot scale down control plane nodes to 0"
+
     leaving = next_to_go(machines, outdated)
-    failure = _preflight(world, machines, leaving)
+    failure = _preflight_failure(world, machines, leaving)
     if not failure and all(machine.booted for machine in machines):
         if world.admission.admits_delete(leaving):
             delete(world, leaving)
@@ -83,7 +90,7 @@ def _scale(world: State, pool: Pool, machines: list[MachineRecord]) -> str:
     return f"Scaling down {counts}: {failure}".removesuffix(": ")
 
 
-def _updates_in_place(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
+def _try_update_in_place(world: State, machines: list[MachineRecord], outdated: list[MachineRecord]) -> bool:
     """Start an in-place update of the oldest eligible machine. Return False if the machines must be replaced.
 
     A Machine counts as up to date as soon as its update has begun. The provider therefore starts the next update
@@ -91,12 +98,14 @@ def _updates_in_place(world: State, machines: list[MachineRecord], outdated: lis
     """
     if any(UPDATE_IN_PROGRESS in machine.annotations for machine in outdated):
         return True
+
     eligible = []
     for machine in outdated:
         if machine.node_seen and machine.template.infrastructure == machine.pool.template.infrastructure:
             eligible.append(machine)
     if not eligible:
         return False
+
     oldest = min(eligible, key=lambda machine: machine.created)
     if etcd_healthy(world, machines):
         if world.admission.admits_leaving(oldest):
@@ -106,10 +115,11 @@ def _updates_in_place(world: State, machines: list[MachineRecord], outdated: lis
     return True
 
 
-def _preflight(world: State, machines: list[MachineRecord], leaving: MachineRecord | None = None) -> str:
+def _preflight_failure(world: State, machines: list[MachineRecord], leaving: MachineRecord | None = None) -> str:
     """Return why the provider's preflight checks fail, or "" if they pass."""
     if deleting := sorted(machine.name for machine in machines if machine.deleted):
         return f"waiting for machines to be deleted: {', '.join(deleting)}"
+
     failures = []
     for machine in machines:
         if machine is not leaving and not machine.node_seen:
@@ -120,7 +130,7 @@ def _preflight(world: State, machines: list[MachineRecord], leaving: MachineReco
     return "; ".join(failures)
 
 
-def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
+def _handle_pre_terminate_hook(world: State, machines: list[MachineRecord]) -> None:
     """Remove the etcd member of the oldest deleting Machine, then release its pre-terminate hook."""
     leaving = waiting_for_hook(machines, ETCD_HOOK)
     if leaving is None:
@@ -128,40 +138,45 @@ def _serve_hook(world: State, machines: list[MachineRecord]) -> None:
     if OBSERVED_AT not in leaving.annotations:
         leaving.annotations[OBSERVED_AT] = instant(world.wall())
         world.touch(leaving)
-    if _remove_member(world, leaving, [machine for machine in machines if machine is not leaving]):
+
+    other_machines = [machine for machine in machines if machine is not leaving]
+    if _remove_member(world, leaving, other_machines):
         del leaving.annotations[ETCD_HOOK], leaving.annotations[OBSERVED_AT]
         world.touch(leaving)
     else:
         world.requeue(leaving.pool, HOOK_RETRY)
 
 
-def _remove_member(world: State, leaving: MachineRecord, others: list[MachineRecord]) -> bool:
+def _remove_member(world: State, leaving: MachineRecord, other_machines: list[MachineRecord]) -> bool:
     """Try to remove the etcd member of a deleting Machine.
 
     Return whether its pre-terminate hook can be released.
     """
-    if not others:
+    if not other_machines:
         return True
-    staying = [machine for machine in others if ETCD_LEAVING not in machine.annotations]
+
+    staying = [machine for machine in other_machines if ETCD_LEAVING not in machine.annotations]
     peers = [machine for machine in staying if machine.deleted is None]
     peer = min(peers, key=lambda machine: machine.name, default=None)  # the provider asks only this one
     if peer is None or not _runs_etcd(world, peer):
-        return _fails_open(world, leaving)
+        return _give_up_if_overdue(world, leaving)
     if world.etcd.member_of(leaving) is None:
         return True
+
     healthy = sum(_runs_etcd(world, machine) for machine in staying)
-    left = len(world.etcd.members) - 1
-    if healthy < quorum(left):
-        del leaving.annotations[OBSERVED_AT]
+    remaining = len(world.etcd.members) - 1
+    if healthy < quorum(remaining):
+        del leaving.annotations[OBSERVED_AT]  # restarts the timeout, so that this hold never expires
         world.touch(leaving)
         note = (
-            f'removing etcd member "{leaving.hostname}" would leave {healthy} healthy members of {left}, '
-            f"below the quorum of {quorum(left)}; holding the deletion"
+            f'removing etcd member "{leaving.hostname}" would leave {healthy} healthy members of {remaining}, '
+            f"below the quorum of {quorum(remaining)}; holding the deletion"
         )
-        _warn(world, leaving, "EtcdQuorumAtRisk", note)
+        _emit_warning(world, leaving, "EtcdQuorumAtRisk", note)
         return False
+
     leaving.annotations[ETCD_LEAVING] = "true"
-    return world.etcd.remove(leaving) or _fails_open(world, leaving)
+    return world.etcd.remove(leaving) or _give_up_if_overdue(world, leaving)
 
 
 def _runs_etcd(world: State, machine: MachineRecord) -> bool:
@@ -169,15 +184,15 @@ def _runs_etcd(world: State, machine: MachineRecord) -> bool:
     return member is not None and member.up and machine.apid.silence is None
 
 
-def _fails_open(world: State, leaving: MachineRecord) -> bool:
+def _give_up_if_overdue(world: State, leaving: MachineRecord) -> bool:
     """Return whether the provider gives up, and lets the Machine go although its etcd member remains."""
     expired = world.wall() - datetime.fromisoformat(leaving.annotations[OBSERVED_AT]) > FAIL_OPEN
     if expired:
-        _warn(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
+        _emit_warning(world, leaving, "EtcdCleanupOrphaned", "gave up removing the etcd member after 2m0s")
     return expired
 
 
-def _warn(world: State, machine: MachineRecord, reason: str, note: str) -> None:
+def _emit_warning(world: State, machine: MachineRecord, reason: str, note: str) -> None:
     """Create a warning Event about the Machine, or count a repetition of it."""
     name = f"{machine.name}.{reason.lower()}"
     now = f"{world.wall():%Y-%m-%dT%H:%M:%S.%fZ}"
@@ -195,6 +210,7 @@ def _warn(world: State, machine: MachineRecord, reason: str, note: str) -> None:
         body = {"type": "Warning", "reason": reason, "note": note, "eventTime": now, "regarding": regarding}
         stored.store(world, event, {"metadata": {}, **body})
         return
+
     series = event.body.get("series")
     if series is None or world.wall() - datetime.fromisoformat(series["lastObservedTime"]) >= EVENT_REFRESH:
         event.body["series"] = {"count": series["count"] + 1 if series else 2, "lastObservedTime": now}

@@ -19,50 +19,69 @@ def stop_provider(world: World) -> None:
     world.provider_down = True
 
 
-def quorum_hold(stage: Stage) -> None:
+def quorum_hold(context: Stage) -> None:
     """Stop etcd on a second control-plane machine while the first machine to be replaced is draining."""
-    _while_draining(stage, partial(etcd_faults.stop_etcd, stage.world, stage.neighbour))
+    _while_draining(context, partial(etcd_faults.stop_etcd, context.world, context.neighbour))
 
 
-def unserved_hook(stage: Stage) -> None:
+def unserved_hook(context: Stage) -> None:
     """Stop the provider while the first machine drains, so that nothing handles its pre-terminate hook."""
-    _while_draining(stage, partial(stop_provider, stage.world))
+    _while_draining(context, partial(stop_provider, context.world))
 
 
-def in_place(stage: Stage) -> None:
+def in_place(context: Stage) -> None:
     """Make the provider update the machines in place. Each update reboots its machine."""
-    stage.pool.in_place = True
+    context.pool.in_place = True
 
 
-def _while_draining(stage: Stage, action: Callable[[], None]) -> None:
-    machine = faults.named(stage.world, stage.leaving)
-    stage.world.once(lambda: machine.drain_started is not None, action)
+def _while_draining(context: Stage, action: Callable[[], None]) -> None:
+    """Run `action` as soon as the first machine to be replaced begins to drain."""
+    machine = faults.named(context.world, context.leaving)
+    context.world.once(lambda: machine.drain_started is not None, action)
 
 
-def _without_hook(stage: Stage) -> None:
+def _hang_without_etcd_hook(context: Stage) -> None:
     """Make the new machine hang, and remove its etcd hook. The provider is stopped, or it would restore the hook."""
 
     def remove() -> None:
-        stop_provider(stage.world)
-        machine = faults.named(stage.world, stage.newcomer)
+        stop_provider(context.world)
+        machine = faults.named(context.world, context.newcomer)
         del machine.annotations[ETCD_HOOK]
-        stage.world.touch(machine)
+        context.world.touch(machine)
 
-    hang_for_good(stage)
-    stage.meanwhile(1, remove)
+    hang_for_good(context)
+    context.meanwhile(1, remove)
 
 
-_fault = partial(Fault, scope="control-plane", parameters=WITH_COMMUNITY)
+_community_fault = partial(Fault, scope="control-plane", parameters=WITH_COMMUNITY)
 
 COMMUNITY_FAULTS = (
-    _fault("quorum-hold", "another etcd member stops during a drain", Exit.TIMED_OUT, quorum_hold, rule="quorum-hold"),
-    _fault("unserved-hook", "the provider stops during a drain", Exit.TIMED_OUT, unserved_hook, rule="unserved-hook"),
-    _fault("all-in-place", "the provider updates all its machines in place at once", Exit.REFUSED, in_place, rule="G2"),
-    _fault(
-        "no-etcd-hook",
-        "a reboot does not help and it lacks the etcd hook",
-        Exit.TIMED_OUT,
-        _without_hook,
+    _community_fault(
+        name="quorum-hold",
+        summary="another etcd member stops during a drain",
+        expected=Exit.TIMED_OUT,
+        inject=quorum_hold,
+        rule="quorum-hold",
+    ),
+    _community_fault(
+        name="unserved-hook",
+        summary="the provider stops during a drain",
+        expected=Exit.TIMED_OUT,
+        inject=unserved_hook,
+        rule="unserved-hook",
+    ),
+    _community_fault(
+        name="all-in-place",
+        summary="the provider updates all its machines in place at once",
+        expected=Exit.REFUSED,
+        inject=in_place,
+        rule="G2",
+    ),
+    _community_fault(
+        name="no-etcd-hook",
+        summary="a reboot does not help and it lacks the etcd hook",
+        expected=Exit.TIMED_OUT,
+        inject=_hang_without_etcd_hook,
         rule="R-hook",
         remediates=True,
         hung=True,

@@ -19,10 +19,13 @@ class Verdict(NamedTuple):
 
 PRE_TERMINATE_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io"
 """Prefix of annotations that block a deletion after the drain until their owner removes them."""
+
+# Reasons of the Available and Deleting conditions.
 MIN_READY = "WaitingForMinReadySeconds"
 HELD = "WaitingForPreTerminateHook"
 WIPING = "WaitingForInfrastructureDeletion"
 
+# Condition types.
 NODE_LABELS = "NodeKubeadmLabelsAndTaintsSet"
 ETCD_POD = "EtcdPodHealthy"
 ETCD_MEMBER = "EtcdMemberHealthy"
@@ -37,24 +40,25 @@ DELETION_OVERDUE = timedelta(minutes=15)
 
 def machine_conditions(machine: MachineRecord, now: datetime, node: tuple[Verdict, Verdict]) -> dict[str, Verdict]:
     """Return all conditions of one machine. `node` holds the values for NodeReady and NodeHealthy."""
-    verdicts: dict[str, Verdict] = {
-        "Deleting": _deleting(machine),
-        "Updating": _updating(machine),
-        "BootstrapConfigReady": _bootstrap(machine),
-        "InfrastructureReady": _infrastructure(machine),
+    values: dict[str, Verdict] = {
+        "Deleting": _deleting_condition(machine),
+        "Updating": _updating_condition(machine),
+        "BootstrapConfigReady": _bootstrap_condition(machine),
+        "InfrastructureReady": _infrastructure_condition(machine),
         "Paused": Verdict("False", "NotPaused"),
     }
-    verdicts["NodeReady"], verdicts["NodeHealthy"] = node
+    values["NodeReady"], values["NodeHealthy"] = node
     if machine.pool.scope == "workers":
-        verdicts["UpToDate"] = up_to_date(machine)
+        values["UpToDate"] = up_to_date(machine)
     else:
-        verdicts |= _written_by_kubeadm(machine)
-    verdicts["Ready"] = _ready(machine, verdicts, now)
-    verdicts["Available"] = _available(machine, verdicts["Ready"], now)
-    return verdicts
+        values |= _kubeadm_conditions(machine)
+    values["Ready"] = _ready_condition(machine, values, now)
+    values["Available"] = _available_condition(machine, values["Ready"], now)
+    return values
 
 
-def _available(machine: MachineRecord, ready: Verdict, now: datetime) -> Verdict:
+def _available_condition(machine: MachineRecord, ready: Verdict, now: datetime) -> Verdict:
+    """Return the Available condition, which is True once the Machine has been Ready for minReadySeconds."""
     if ready.status != "True":
         return Verdict("False", "NotReady")
     ready_since = machine.conditions["Ready"].since if machine.ready() else now
@@ -63,7 +67,7 @@ def _available(machine: MachineRecord, ready: Verdict, now: datetime) -> Verdict
     return Verdict("True", "Available")
 
 
-def _verdict_of(condition: Condition) -> Verdict:
+def _value_of(condition: Condition) -> Verdict:
     return Verdict(condition.status, condition.reason, condition.message)
 
 
@@ -72,16 +76,16 @@ def readiness_gates(machine: MachineRecord) -> tuple[str, ...]:
     return KUBEADM_GATES if machine.pool.kind == "KubeadmControlPlane" else ()
 
 
-def _written_by_kubeadm(machine: MachineRecord) -> dict[str, Verdict]:
+def _kubeadm_conditions(machine: MachineRecord) -> dict[str, Verdict]:
     """Return the conditions that a KubeadmControlPlane has written, which the Machine controller leaves alone."""
     types = ("UpToDate", *readiness_gates(machine))
-    return {type_: _verdict_of(machine.conditions[type_]) for type_ in types if type_ in machine.conditions}
+    return {type_: _value_of(machine.conditions[type_]) for type_ in types if type_ in machine.conditions}
 
 
-def transition(old: dict[str, Condition], verdicts: dict[str, Verdict], now: datetime) -> dict[str, Condition]:
+def transition(old: dict[str, Condition], values: dict[str, Verdict], now: datetime) -> dict[str, Condition]:
     """Return the updated conditions, keeping the transition time of those whose status is unchanged."""
     new = {}
-    for type_, (status, reason, message) in verdicts.items():
+    for type_, (status, reason, message) in values.items():
         before = old.get(type_)
         since = before.since if before and before.status == status else now
         new[type_] = Condition(status, reason, message, since)
@@ -93,7 +97,7 @@ def hooks(machine: MachineRecord) -> list[str]:
     return sorted(key for key in machine.annotations if key.startswith(PRE_TERMINATE_HOOK))
 
 
-def _deleting(machine: MachineRecord) -> Verdict:
+def _deleting_condition(machine: MachineRecord) -> Verdict:
     if not machine.deleting:
         return Verdict("False", "NotDeleting")
     if machine.deleting == "DrainingNode":
@@ -106,7 +110,7 @@ def _deleting(machine: MachineRecord) -> Verdict:
     return Verdict("True", machine.deleting)
 
 
-def _updating(machine: MachineRecord) -> Verdict:
+def _updating_condition(machine: MachineRecord) -> Verdict:
     if machine.updating == "InPlaceUpdateFailed":
         return Verdict("True", machine.updating, "UpdateMachine hook failed: please check controller logs for errors")
     if machine.updating:
@@ -114,7 +118,7 @@ def _updating(machine: MachineRecord) -> Verdict:
     return Verdict("False", "NotUpdating")
 
 
-def _bootstrap(machine: MachineRecord) -> Verdict:
+def _bootstrap_condition(machine: MachineRecord) -> Verdict:
     if machine.infrastructure_gone:
         return Verdict("False", "Deleted", f"{machine.config.kind} has been deleted")
     if machine.bootstrap_ready:
@@ -122,7 +126,7 @@ def _bootstrap(machine: MachineRecord) -> Verdict:
     return Verdict("False", "NotReady", f"{machine.config.kind} status.initialization.dataSecretCreated is false")
 
 
-def _infrastructure(machine: MachineRecord) -> Verdict:
+def _infrastructure_condition(machine: MachineRecord) -> Verdict:
     if machine.infrastructure_gone:
         return Verdict("False", "Deleted", "MetalMachine has been deleted")
     if machine.infrastructure_fault:
@@ -144,7 +148,7 @@ def last_node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict] | None
     healthy = machine.conditions.get("NodeHealthy")
     if ready is None or healthy is None:
         return None
-    return _verdict_of(ready), _verdict_of(healthy)
+    return _value_of(ready), _value_of(healthy)
 
 
 def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
@@ -157,6 +161,7 @@ def node_verdicts(machine: MachineRecord) -> tuple[Verdict, Verdict]:
 
 
 def _node_missing(machine: MachineRecord) -> Verdict:
+    """Return the value of both Node conditions for a Machine whose Node is deleted or has not registered yet."""
     if machine.node is not None and machine.deleted:
         return Verdict("False", "NodeDeleted", f"Node {machine.node.name} has been deleted")
     if machine.node is not None:
@@ -193,36 +198,37 @@ def _node_healthy(node: Node) -> Verdict:
 
 
 def up_to_date(machine: MachineRecord) -> Verdict:
-    wanted = machine.pool.template
+    """Return the UpToDate condition, whose message lists how the Machine differs from its pool's template."""
+    desired = machine.pool.template
     actual = machine.template
     differences = []
-    if wanted.version != actual.version:
-        differences.append(f"* Version {actual.version}, {wanted.version} required")
-    if wanted.config != actual.config:
+    if desired.version != actual.version:
+        differences.append(f"* Version {actual.version}, {desired.version} required")
+    if desired.config != actual.config:
         differences.append(f"* {machine.config.kind} is not up-to-date")
-    if wanted.infrastructure != actual.infrastructure:
+    if desired.infrastructure != actual.infrastructure:
         differences.append("* MetalMachine is not up-to-date")
     if differences:
         return Verdict("False", "NotUpToDate", "\n".join(differences))
     return Verdict("True", "UpToDate")
 
 
-def _ready(machine: MachineRecord, verdicts: dict[str, Verdict], now: datetime) -> Verdict:
+def _ready_condition(machine: MachineRecord, values: dict[str, Verdict], now: datetime) -> Verdict:
     """Summarize the other conditions. The message lists those that are False before those that are Unknown."""
     lines: dict[str, list[str]] = {"False": [], "Unknown": []}
-    if verdicts["Deleting"].status == "True":
+    if values["Deleting"].status == "True":
         lines["False"].append(f"* Deleting: {_deletion_summary(machine, now)}")
-    if verdicts["Updating"].status == "True":
-        lines["False"].append(f"* Updating: {verdicts['Updating'].message}")
+    if values["Updating"].status == "True":
+        lines["False"].append(f"* Updating: {values['Updating'].message}")
 
     for type_ in ("BootstrapConfigReady", "InfrastructureReady", "NodeHealthy"):
-        status, reason, message = verdicts[type_]
+        status, reason, message = values[type_]
         is_expected = machine.deleted and reason in ("Deleted", "NodeDeleted", "NodeDoesNotExist")
         if status != "True" and not is_expected:
             separator = "\n  " if message.startswith("*") else " "  # a list is nested
             lines[status].append(f"* {type_}:{separator}{message}")
 
-    gates = {type_: verdicts.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
+    gates = {type_: values.get(type_, NOT_REPORTED) for type_ in readiness_gates(machine)}
     for status in lines:
         messages = {type_: gate.message for type_, gate in gates.items() if gate.status == status}
         lines[status] += component_lines(messages)

@@ -26,10 +26,12 @@ def reconcile_control_plane(world: State, pool: Pool) -> None:
     """Reconcile a TalosControlPlane once: write its status, then create or delete at most one machine."""
     if world.is_paused(pool):
         return
+
     machines = world.machines(pool)
     if all(machine.node_seen for machine in machines):
         world.etcd.audit({machine.hostname for machine in machines})
     write_status(world, pool, machines)
+
     outdated = outdated_in(pool, machines)
     surge = surge_of(pool) if outdated else 0
     if len(machines) < pool.replicas + surge:
@@ -51,7 +53,14 @@ def next_to_go(machines: list[MachineRecord], outdated: list[MachineRecord]) -> 
     Only a KubeadmControlPlane reports failing components, and it prefers such machines: see
     selectMachineForInPlaceUpdateOrScaleDown in Cluster API v1.14.2.
     """
-    eligible = _marked(outdated) or _marked(machines) or _failing(outdated) or outdated or machines
+    # The first group that is not empty wins.
+    eligible = (
+        _marked_for_deletion(outdated)
+        or _marked_for_deletion(machines)
+        or _with_failing_component(outdated)
+        or outdated
+        or machines
+    )
     return min(eligible, key=lambda machine: machine.created)
 
 
@@ -87,10 +96,12 @@ def _scale_down(world: State, machines: list[MachineRecord], outdated: list[Mach
     """Remove the next machine from etcd and delete it, once all machines have booted and the gate admits that."""
     if len(machines) == 1 or not world.workload_reachable:
         return
-    booted = all(machine.booted for machine in machines)
-    joined = all(machine.node_seen for machine in machines)
-    if not (booted and joined and etcd_healthy(world, machines)) or any(machine.deleted for machine in machines):
+    all_started = all(machine.booted and machine.node_seen for machine in machines)
+    if not all_started or not etcd_healthy(world, machines):
         return
+    if any(machine.deleted for machine in machines):
+        return
+
     leaving = next_to_go(machines, outdated)
     if ETCD_LEAVING not in leaving.annotations:
         if not world.admission.admits_leaving(leaving):
@@ -98,6 +109,7 @@ def _scale_down(world: State, machines: list[MachineRecord], outdated: list[Mach
             return
         leaving.annotations[ETCD_LEAVING] = "true"
         world.touch(leaving)
+
     world.etcd.leave(leaving)  # the provider ignores the result
     if leaving.delete_fails:
         world.requeue(leaving.pool, RETRY)
@@ -106,11 +118,11 @@ def _scale_down(world: State, machines: list[MachineRecord], outdated: list[Mach
     remove_node(world, leaving)
 
 
-def _marked(machines: list[MachineRecord]) -> list[MachineRecord]:
+def _marked_for_deletion(machines: list[MachineRecord]) -> list[MachineRecord]:
     return [machine for machine in machines if DELETE_MACHINE in machine.annotations]
 
 
-def _failing(machines: list[MachineRecord]) -> list[MachineRecord]:
+def _with_failing_component(machines: list[MachineRecord]) -> list[MachineRecord]:
     """Return the machines with a component whose condition is False. Unknown, as after a power loss, does not count."""
     failing = []
     for machine in machines:
@@ -133,21 +145,22 @@ def etcd_healthy(world: State, machines: list[MachineRecord]) -> bool:
     return running == staying and len(world.etcd.members) == len(staying)
 
 
-def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more: object) -> None:
+def write_status(world: State, pool: Pool, machines: list[MachineRecord], **extra_fields: object) -> None:
     """Write the provider's status, with its quirks: `ready` counts Nodes, and `version` is the lowest Machine's."""
     ready_nodes = sum(machine.node is not None and machine.node.serving for machine in machines)
     ready = min(ready_nodes, pool.replicas) if world.workload_reachable else 0
-    outdated = any(machine.deleted is None and not machine.up_to_date for machine in machines)
+    has_outdated = any(machine.deleted is None and not machine.up_to_date for machine in machines)
     status: dict[str, object] = {
         "replicas": len(machines),
         "ready": ready,
         "unavailable": max(pool.replicas - ready, 0),
         "version": lowest_version(pool, machines),
         "etcd": etcd_healthy(world, machines) and world.workload_reachable,
-        **more,
+        **extra_fields,
     }
-    if outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
-        status["rolling"] = outdated
+    if has_outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
+        status["rolling"] = has_outdated
+
     if status != pool.status or pool.observed != pool.generation:
         pool.status = status
         pool.observed = pool.generation
@@ -157,14 +170,15 @@ def write_status(world: State, pool: Pool, machines: list[MachineRecord], **more
 
 def lowest_version(pool: Pool, machines: list[MachineRecord]) -> str:
     """Return a control plane's `status.version`."""
-    return min((machine.template.version for machine in machines), default=pool.template.version, key=_version_numbers)
+    versions = [machine.template.version for machine in machines]
+    return min(versions, default=pool.template.version, key=_version_numbers)
 
 
 def copy_to_cluster(world: State, pool: Pool, machines: list[MachineRecord]) -> None:
     """Update the counters that the Cluster copies from its control plane."""
-    copied = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(machine.up_to_date for machine in machines)}
-    if copied != world.cluster.control_plane_status:
-        world.cluster.control_plane_status = copied
+    counters = {"desiredReplicas": pool.replicas, "upToDateReplicas": sum(machine.up_to_date for machine in machines)}
+    if counters != world.cluster.control_plane_status:
+        world.cluster.control_plane_status = counters
         world.touch(world.cluster)
 
 

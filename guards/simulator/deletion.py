@@ -39,16 +39,21 @@ def remove_finalizer(world: State, machine: MachineRecord) -> None:
 
 
 def _start_drain(world: State, machine: MachineRecord) -> None:
+    """Begin to drain the Node, or go straight to the wipe if there is no Node. A paused Machine is retried."""
     if world.is_paused(machine):
         world.engine.after(RETRY, lambda: _start_drain(world, machine))
         return
     if machine.node is None or machine.node.removed:
         _start_wipe(world, machine)
         return
+
     machine.deleting = "DrainingNode"
     machine.drain_started = world.wall()
     observe(world, machine)
-    world.engine.after(min(machine.plan.drain, machine.pool.drain_timeout), lambda: _start_wipe(world, machine))
+
+    drain_seconds = min(machine.plan.drain, machine.pool.drain_timeout)
+    world.engine.after(drain_seconds, lambda: _start_wipe(world, machine))
+    # The message of the Ready condition changes when the deletion becomes overdue.
     world.engine.after(DELETION_OVERDUE.total_seconds() + 1, lambda: observe(world, machine))
 
 
@@ -58,12 +63,14 @@ def _start_wipe(world: State, machine: MachineRecord) -> None:
     if world.is_paused(machine) or (draining and not world.workload_reachable):
         world.engine.after(RETRY, lambda: _start_wipe(world, machine))
         return
+
     if hooks(machine):
         machine.deleting = HELD
         machine.hooks_started = machine.hooks_started or world.wall()
         observe(world, machine)
         world.engine.after(RETRY, lambda: _start_wipe(world, machine))
         return
+
     machine.deleting = WIPING
     machine.infrastructure.deleted = world.wall()
     machine.infrastructure.generation += 1
@@ -81,6 +88,7 @@ def _finish_wipe(world: State, machine: MachineRecord) -> None:
 
 
 def _remove_infrastructure(world: State, machine: MachineRecord) -> None:
+    """Remove the infrastructure and bootstrap objects, free the server, and schedule the Machine's removal."""
     machine.infrastructure_gone = True
     machine.deleting = "DeletingNode"
     world.remove(machine.infrastructure)

@@ -25,14 +25,14 @@ PREFLIGHT_RETRY = 15.0
 def reconcile_deployment(world: State, pool: Pool) -> None:
     """Reconcile a MachineDeployment, its MachineSets and their Machines once."""
     if world.is_paused(pool):
-        pool.watched = None
+        pool.watched = None  # so that resuming the pool ends its back-off
     else:
         current = current_set(world, pool)
         if current and not pool.paused and pool.strategy == "RollingUpdate":
-            _roll(world, pool, current)
+            _rolling_update(world, pool, current)
     for machine_set in sets_of(world, pool):
         if not world.is_paused(machine_set):  # pausing the MachineDeployment does not pause the set
-            _scale(world, machine_set)
+            _reconcile_machines(world, machine_set)
             _update_status(world, machine_set, counters(machines_of(world, machine_set)))
     if not world.is_paused(pool):
         _write_status(world, pool)
@@ -53,14 +53,16 @@ def current_set(world: State, pool: Pool) -> SetRecord | None:
     latest = max(map(_revision, sets), default=0)
     if current and _revision(current) == latest:
         return current
-    if _backs_off(world, pool, [size_of(world, machine_set) for machine_set in sets]):
+
+    if _is_backing_off(world, pool, [size_of(world, machine_set) for machine_set in sets]):
         return None
     if not world.admission.admits_current(pool, _set_name(pool)):
         back_off(world, pool)
         return None
     pool.watched = None
+
     if current is None:
-        return create_set(world, pool, 0)
+        return create_set(world, pool, replicas=0)
     current.annotations[REVISION] = str(latest + 1)
     world.touch(current)
     return current
@@ -75,6 +77,7 @@ def _set_name(pool: Pool) -> str:
 
 
 def create_set(world: State, pool: Pool, replicas: int) -> SetRecord:
+    """Create a MachineSet with the pool's current template and the next revision number."""
     name = _set_name(pool)
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name, "cluster.x-k8s.io/deployment-name": pool.name}
     machine_set = SetRecord(
@@ -99,30 +102,32 @@ def machines_of(world: State, machine_set: SetRecord) -> list[MachineRecord]:
     return [machine for machine in world.machines() if machine.owner is machine_set]
 
 
-def _available(machines: list[MachineRecord]) -> int:
+def _count_available(machines: list[MachineRecord]) -> int:
     return sum(machine.available() for machine in machines)
 
 
-def _ready(machines: list[MachineRecord]) -> int:
+def _count_ready(machines: list[MachineRecord]) -> int:
     return sum(machine.ready() for machine in machines)
 
 
 def size_of(world: State, machine_set: SetRecord) -> Size:
     machines = machines_of(world, machine_set)
-    return Size(machine_set.replicas, len(machines), _available(machines))
+    return Size(machine_set.replicas, len(machines), _count_available(machines))
 
 
-def _roll(world: State, pool: Pool, current: SetRecord) -> None:
+def _rolling_update(world: State, pool: Pool, current: SetRecord) -> None:
     """Scale the current MachineSet, then the old ones, oldest first, stopping at the first rejected write."""
     sets = [current, *(machine_set for machine_set in sets_of(world, pool) if machine_set is not current)]
     sizes = [size_of(world, machine_set) for machine_set in sets]
-    if _backs_off(world, pool, sizes):
+    if _is_backing_off(world, pool, sizes):
         return
-    for machine_set, replicas in zip(sets, planned_replicas(pool, sizes[0], sizes[1:]), strict=True):
+
+    targets = planned_replicas(pool, new=sizes[0], old=sizes[1:])
+    for machine_set, replicas in zip(sets, targets, strict=True):
         is_annotated = machine_set.annotations.get(DESIRED_REPLICAS) == str(pool.replicas)
         if replicas == machine_set.replicas and is_annotated:
             continue
-        ready = _ready(machines_of(world, machine_set))
+        ready = _count_ready(machines_of(world, machine_set))
         if not world.admission.admits_replicas(machine_set, replicas, ready):
             back_off(world, pool)
             return
@@ -130,7 +135,7 @@ def _roll(world: State, pool: Pool, current: SetRecord) -> None:
     pool.failures = 0
 
 
-def _backs_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
+def _is_backing_off(world: State, pool: Pool, sizes: list[Size]) -> bool:
     """Return whether the controller is backing off after a rejected write.
 
     The back-off ends at the retry time or when a watched object changes.
@@ -152,7 +157,7 @@ def _set_replicas(world: State, machine_set: SetRecord, replicas: int) -> None:
     world.poke(machine_set.deployment)
 
 
-def _scale(world: State, machine_set: SetRecord) -> None:
+def _reconcile_machines(world: State, machine_set: SetRecord) -> None:
     """Delete the MachineSet's surplus Machines, or create the missing ones if its preflight checks pass."""
     machines = machines_of(world, machine_set)
     surplus = max(len(machines) - machine_set.replicas, 0)
@@ -172,7 +177,8 @@ def _scale(world: State, machine_set: SetRecord) -> None:
 def deletion_order(machines: list[MachineRecord]) -> list[MachineRecord]:
     """Return the machines in the deletion order of Cluster API's machineset_deletion_order.go.
 
-    A Node that is Unknown, as after a power loss, counts as healthy.
+    Deleting machines come first, then those annotated for deletion, then unhealthy ones, and then the rest by the
+    pool's policy. A Node that is Unknown, as after a power loss, counts as healthy.
     """
 
     def rank(machine: MachineRecord) -> tuple[int, float]:
@@ -199,23 +205,25 @@ def _preflight_failure(world: State, machine_set: SetRecord) -> str | None:
     The checks fail while the control plane is upgrading or is on a lower minor version. kubeadm needs the same one.
     """
     control_plane = world.control_plane
-    upgrading = control_plane.status.get("version", control_plane.template.version) != control_plane.template.version
+    control_plane_version = control_plane.template.version
+    upgrading = control_plane.status.get("version", control_plane_version) != control_plane_version
     if upgrading and not joins_during_an_upgrade(machine_set.deployment):
         return (
             f"{control_plane.kind} {world.namespace}/{control_plane.name} is upgrading "
             '("ControlPlaneIsStable" preflight check failed)'
         )
-    wanted = machine_set.template.version
-    served = control_plane.template.version
-    if _minor(wanted) > _minor(served):
+
+    set_version = machine_set.template.version
+    versions = f"MachineSet version ({set_version[1:]}) and ControlPlane version ({control_plane_version[1:]})"
+    if _minor(set_version) > _minor(control_plane_version):
         return (
-            f"MachineSet version ({wanted[1:]}) and ControlPlane version ({served[1:]}) do not conform to the "
+            f"{versions} do not conform to the "
             "kubernetes version skew policy as MachineSet version is higher than ControlPlane version "
             '("KubernetesVersionSkew" preflight check failed)'
         )
-    if machine_set.deployment.bootstrap == "KubeadmConfig" and _minor(wanted) != _minor(served):
+    if machine_set.deployment.bootstrap == "KubeadmConfig" and _minor(set_version) != _minor(control_plane_version):
         return (
-            f"MachineSet version ({wanted[1:]}) and ControlPlane version ({served[1:]}) do not conform to kubeadm "
+            f"{versions} do not conform to kubeadm "
             "version skew policy as kubeadm only supports joining with the same major+minor version as the control "
             'plane ("KubeadmVersionSkew" preflight check failed)'
         )
@@ -227,6 +235,7 @@ def _minor(version: str) -> int:
 
 
 def _write_status(world: State, pool: Pool) -> None:
+    """Update the MachineDeployment's replica counters and its observedGeneration."""
     machines = []
     updated = 0
     for machine_set in sets_of(world, pool):
@@ -234,10 +243,12 @@ def _write_status(world: State, pool: Pool) -> None:
         machines += members
         if machine_set.template == pool.template:
             updated += len(members)
+
     observed_before = pool.observed
     if not pool.failures:  # a failed reconcile leaves observedGeneration behind
         pool.observed = pool.generation
-    _update_status(world, pool, counters(machines) | {"updated": updated}, force=pool.observed != observed_before)
+    counts = counters(machines) | {"updated": updated}
+    _update_status(world, pool, counts, force=pool.observed != observed_before)
 
 
 def counters(machines: list[MachineRecord]) -> dict[str, object]:
@@ -245,13 +256,14 @@ def counters(machines: list[MachineRecord]) -> dict[str, object]:
     up_to_date = sum(machine.reports("UpToDate") for machine in machines)
     return {
         "replicas": len(machines),
-        "ready": _ready(machines),
-        "available": _available(machines),
+        "ready": _count_ready(machines),
+        "available": _count_available(machines),
         "upToDate": up_to_date,
     }
 
 
 def _update_status(world: State, record: Pool | SetRecord, counts: dict[str, object], *, force: bool = False) -> None:
+    """Merge `counts` into the status. Publish a new resourceVersion if that changes it, or if `force` is true."""
     status = record.status | counts
     if force or status != record.status:
         record.status = status

@@ -17,8 +17,10 @@ class Engine:
     def __init__(self, start: datetime) -> None:
         self.start = start
         self.seconds = 0.0
+        """The simulated seconds since `start`."""
         self._queue: list[tuple[float, int, Action]] = []
-        self._scheduled = 0
+        """A heap of (due second, sequence number, action)."""
+        self._sequence_number = 0
 
     def now(self) -> datetime:
         return self.start + timedelta(seconds=self.seconds)
@@ -27,13 +29,14 @@ class Engine:
         """Run `action` in `seconds`; an infinite delay means never."""
         if math.isinf(seconds):
             return
-        self._scheduled += 1
-        heapq.heappush(self._queue, (round(self.seconds + max(0.0, seconds), 3), self._scheduled, action))
+        self._sequence_number += 1
+        due_at = round(self.seconds + max(0.0, seconds), 3)
+        heapq.heappush(self._queue, (due_at, self._sequence_number, action))
 
     def advance(self, seconds: float, interrupted: Callable[[], bool]) -> None:
         """Advance simulated time by up to `seconds`, running the events that are due.
 
-        Once `interrupted` returns true, run for at most COALESCE more seconds, to collect a burst of changes.
+        Once `interrupted` returns true, run for a short while longer, to collect a burst of changes.
         """
         deadline = round(self.seconds + seconds, 3)
         stopping = False

@@ -13,6 +13,8 @@ from guards.simulator.records import MachineRecord
 
 @dataclass(slots=True, eq=False)
 class EtcdMember:
+    """One member of the simulated etcd cluster. It joins as a learner, and is then promoted to a voter."""
+
     id: int
     machine: MachineRecord
     """The machine that runs this etcd member.
@@ -54,12 +56,13 @@ class Etcd:
         self.alarms: list[str] = []
         """Active alarms, such as `NOSPACE of member 1a2b`."""
         self.loss: Loss | None = None
+        """The state at the first loss of quorum, or None if quorum was never lost."""
         self.audited = True
         """Whether the simulated provider removes the etcd members of deleted machines. If False, they remain."""
         self._uid = uid
         self._now = now
-        self._taken: set[str] = set()
-        self._joined = 0
+        self._taken_down: set[str] = set()
+        self._members_added = 0
 
     def member_of(self, machine: MachineRecord) -> EtcdMember | None:
         return next((member for member in self.members if member.machine is machine), None)
@@ -91,8 +94,8 @@ class Etcd:
         return True
 
     def _add(self, machine: MachineRecord) -> EtcdMember:
-        self._joined += 1
-        uid = self._uid("EtcdMember", str(self._joined))
+        self._members_added += 1
+        uid = self._uid("EtcdMember", str(self._members_added))
         number = int(uid.replace("-", "")[:16], 16)
         self.members.append(EtcdMember(id=number, machine=machine, name=machine.hostname, address=machine.address))
         return self.members[-1]
@@ -148,7 +151,7 @@ class Etcd:
             self.leader = 0
             if self.loss is None and voters:
                 up = _uids([member for member in voters if member.up])
-                self.loss = Loss(self._now(), _uids(voters), up, frozenset(self._taken))
+                self.loss = Loss(at=self._now(), voters=_uids(voters), up=up, taken=frozenset(self._taken_down))
         elif not any(member.up and member.id == self.leader for member in voters):
             self.leader = next(member.id for member in voters if member.up)
 
@@ -156,11 +159,11 @@ class Etcd:
         """Record that an API client reboots or deletes a healthy voter, so that `lost_by` can blame the client."""
         member = self.member_of(machine)
         if member is not None and member.up and not member.learner:
-            self._taken.add(machine.uid)
+            self._taken_down.add(machine.uid)
 
     def give_back(self, machine: MachineRecord) -> None:
         """Record that the machine is back from its reboot."""
-        self._taken.discard(machine.uid)
+        self._taken_down.discard(machine.uid)
 
     def lost_by(self, uids: Collection[str]) -> bool:
         """Return whether etcd lost its quorum only because requested reboots or deletes took healthy members down.
@@ -170,6 +173,7 @@ class Etcd:
         if self.loss is None:
             return False
         taken = self.loss.taken & frozenset(uids) if uids else self.loss.taken
+        # Would etcd have kept its quorum if those members were still running voters?
         return len(self.loss.up | taken) >= quorum(len(self.loss.voters | taken))
 
 

@@ -1,4 +1,8 @@
-"""Simulated etcd faults: members that stop, leave, never start or disagree with the others."""
+"""Simulated etcd faults: members that stop, leave, never start or disagree with the others.
+
+Each function takes the name of the Machine to affect. Where the provider would notice the fault, the function also
+schedules a reconcile of the control plane.
+"""
 
 from dataclasses import replace
 
@@ -32,8 +36,10 @@ def demote(world: World, name: str) -> None:
 
 def outlive(world: World, name: str, address: str = "10.90.250.1") -> None:
     """Add a leftover etcd voter from a deleted machine that had the same hostname as the machine `name`."""
-    gone = replace(named(world, name), uid=world.uid("gone", name), address=address, server="", booted_at=None)
-    world.etcd.found(gone)
+    deleted_machine = replace(
+        named(world, name), uid=world.uid("gone", name), address=address, server="", booted_at=None
+    )
+    world.etcd.found(deleted_machine)
     world.poke(world.control_plane)
 
 

@@ -1,7 +1,7 @@
 """The definition of a named fault: a failure injected during a pool's rollout to trigger a rule.
 
-`rehearse` starts a simulated rollout, and calls the fault's `inject` with a `Stage`. The stage names the machines that
-a fault can affect, so that it works for any pool. In a pool `w` of three machines:
+`rehearse` starts a simulated rollout, and calls the fault's `inject` with a `Stage`. That object names
+the machines that a fault can affect, so that the fault works for any pool. In a pool `w` of three machines:
 
     leaving      w-1, the first to be replaced
     newcomer     w-4, its successor
@@ -107,21 +107,21 @@ class Fault:
 def with_node(world: World, name: str) -> Callable[[], bool]:
     """Return a predicate that is true once the named machine has a Node."""
 
-    def holds() -> bool:
+    def has_node() -> bool:
         machine = world.machine(name)
         return machine is not None and machine.node is not None
 
-    return holds
+    return has_node
 
 
 def in_etcd(world: World, name: str) -> Callable[[], bool]:
     """Return a predicate that is true once the named machine is an etcd voter or learner."""
 
-    def holds() -> bool:
+    def is_member() -> bool:
         machine = world.machine(name)
         return machine is not None and world.etcd.member_of(machine) is not None
 
-    return holds
+    return is_member
 
 
 def hang_at_birth(world: World, name: str, *, heals: bool) -> None:

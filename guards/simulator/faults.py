@@ -1,4 +1,7 @@
-"""Fault injection for the simulator: failing machines, lost connectivity and manual interventions."""
+"""Fault injection for the simulator: failing machines, lost connectivity and manual interventions.
+
+Each function changes the simulated cluster at once. Unless stated otherwise, `name` is the name of a Machine.
+"""
 
 from typing import TYPE_CHECKING
 
@@ -21,7 +24,7 @@ PROBE_GRACE = 50.0
 def power_loss(world: World, name: str) -> None:
     """Cut the machine's power. It is down at once, and its Node turns Unknown after the grace period."""
     machine, _ = with_its_node(world, name)
-    machine.away = False
+    machine.away = False  # a reboot that is in progress never completes
     lifecycle.lose_node(world, machine)
 
 

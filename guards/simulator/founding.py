@@ -14,6 +14,7 @@ SPACING = 600
 
 
 def create_cluster(world: State, name: str, control_plane: str) -> ClusterRecord:
+    """Add a Cluster whose workload API is reachable. `control_plane` is the name of its control plane."""
     kind = "KubeadmControlPlane" if world.provider == KUBEADM else "TalosControlPlane"
     cluster = ClusterRecord(
         kind="Cluster",
@@ -30,9 +31,16 @@ def create_cluster(world: State, name: str, control_plane: str) -> ClusterRecord
 
 
 def create_control_plane(world: State, replicas: int, version: str) -> Pool:
+    """Add the control plane that the Cluster references, with Ready machines."""
     template = replace(INITIAL, version=version)
-    pool = _create_pool(world, world.cluster.control_plane_kind, world.cluster.control_plane, replicas, template)
-    _create_machines(world, pool, pool)
+    pool = _create_pool(
+        world,
+        kind=world.cluster.control_plane_kind,
+        name=world.cluster.control_plane,
+        replicas=replicas,
+        template=template,
+    )
+    _create_machines(world, pool, owner=pool)
     return pool
 
 
@@ -40,11 +48,12 @@ def create_workers(world: State, workers: Mapping[str, int], version: str) -> No
     """Create the initial MachineDeployments from a mapping of name to replicas."""
     for deployment, replicas in workers.items():
         template = replace(INITIAL, version=version, config=f"{deployment}-1")
-        pool = _create_pool(world, "MachineDeployment", deployment, replicas, template)
-        _create_machines(world, pool, create_set(world, pool, replicas))
+        pool = _create_pool(world, kind="MachineDeployment", name=deployment, replicas=replicas, template=template)
+        _create_machines(world, pool, owner=create_set(world, pool, replicas))
 
 
 def _create_pool(world: State, kind: str, name: str, replicas: int, template: Template) -> Pool:
+    """Add a pool and its templates, without any machines."""
     labels = {"cluster.x-k8s.io/cluster-name": world.cluster.name}
     pool = Pool(
         kind=kind,
@@ -66,4 +75,5 @@ def _create_machines(world: State, pool: Pool, owner: Record) -> None:
     """Fill the pool with Ready machines. Their ages differ, because controllers replace the oldest first."""
     for _ in range(pool.replicas):
         world.engine.seconds += SPACING
-        lifecycle.settle(world, lifecycle.create_machine(world, pool, pool.template, owner))
+        machine = lifecycle.create_machine(world, pool, pool.template, owner)
+        lifecycle.settle(world, machine)

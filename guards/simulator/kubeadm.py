@@ -37,6 +37,7 @@ class Result:
 
     failed: bool = False
     retry_after: float = 0.0
+    """The seconds until the next reconcile, or 0 if none is requested."""
     waits_for: tuple[str, ...] = ()
     """What the preflight checks wait for. Empty unless they have failed."""
 
@@ -48,14 +49,17 @@ def reconcile_kubeadm(world: State, pool: Pool) -> None:
         return
     if not _is_due(world, pool):
         return
+
     machines = world.machines(pool)
     result = _reconcile(world, pool, machines)
     write_status(world, pool, machines, result.waits_for, failed=result.failed)
+
     pause = PREFLIGHT_RATE_LIMIT if result.waits_for else RATE_LIMIT
     pool.not_before = round(world.engine.seconds + pause, 3)
     if result.failed:
         back_off(world, pool)
         return
+
     pool.failures = 0
     if result.retry_after:
         world.requeue(pool, result.retry_after)
@@ -86,13 +90,16 @@ def _reconcile(world: State, pool: Pool, machines: list[MachineRecord]) -> Resul
     inspect_machines(world, pool, machines)
     if not world.workload_reachable:
         return Result(failed=True)
-    # A member without a Machine may belong to one that has no Node yet (reconcileEtcdMembers).
+
+    # Unknown members are removed only once every Machine has a Node to match them by (reconcileEtcdMembers).
     if all(machine.node_seen for machine in machines):
         world.etcd.audit({machine.hostname for machine in machines})
     if any(machine.deleted for machine in machines):
-        return _serve_hook(world, machines)
+        return _handle_pre_terminate_hook(world, machines)
+
     outdated = outdated_in(pool, machines)
-    if len(machines) < pool.replicas + (surge_of(pool) if outdated else 0):
+    surge = surge_of(pool) if outdated else 0
+    if len(machines) < pool.replicas + surge:
         return _scale_up(world, pool, machines)
     if outdated or len(machines) > pool.replicas:
         return _scale_down(world, machines, next_to_go(machines, outdated))
@@ -101,7 +108,7 @@ def _reconcile(world: State, pool: Pool, machines: list[MachineRecord]) -> Resul
 
 def _scale_up(world: State, pool: Pool, machines: list[MachineRecord]) -> Result:
     """Create a Machine, once all existing ones are healthy (scaleUpControlPlane)."""
-    if waits_for := _preflight(machines):
+    if waits_for := _unhealthy_components(machines):
         return Result(retry_after=PREFLIGHT_RETRY, waits_for=waits_for)
     created = create_machine(world, pool, pool.template, pool)
     add_hooks(world, [created], KUBEADM_HOOK)
@@ -111,7 +118,7 @@ def _scale_up(world: State, pool: Pool, machines: list[MachineRecord]) -> Result
 
 def _scale_down(world: State, machines: list[MachineRecord], victim: MachineRecord) -> Result:
     """Delete the victim, once all other machines are healthy (scaleDownControlPlane)."""
-    if waits_for := _preflight([machine for machine in machines if machine is not victim]):
+    if waits_for := _unhealthy_components([machine for machine in machines if machine is not victim]):
         return Result(retry_after=PREFLIGHT_RETRY, waits_for=waits_for)
     if not world.admission.admits_delete(victim):
         return Result(failed=True)
@@ -119,40 +126,44 @@ def _scale_down(world: State, machines: list[MachineRecord], victim: MachineReco
     return Result()
 
 
-def _preflight(machines: list[MachineRecord]) -> tuple[str, ...]:
+def _unhealthy_components(machines: list[MachineRecord]) -> tuple[str, ...]:
     """Return what is not healthy on these machines. Unknown counts as unhealthy (checkHealthiness)."""
     waits_for = []
-    if not all(_reports(machine, *STATIC_PODS) for machine in machines):
+    if not all(_all_conditions_true(machine, *STATIC_PODS) for machine in machines):
         waits_for.append("control plane components")
-    if not all(_reports(machine, ETCD_MEMBER) for machine in machines):
+    if not all(_all_conditions_true(machine, ETCD_MEMBER) for machine in machines):
         waits_for.append("etcd cluster")
     return tuple(waits_for)
 
 
-def _serve_hook(world: State, machines: list[MachineRecord]) -> Result:
+def _handle_pre_terminate_hook(world: State, machines: list[MachineRecord]) -> Result:
     """Remove the etcd member of a drained Machine, and release the hook (reconcilePreTerminateHook).
 
     Unlike the community Talos provider, it never gives up.
     """
-    waiting = Result(retry_after=DELETION_RETRY)
+    retry_later = Result(retry_after=DELETION_RETRY)
     victim = waiting_for_hook(machines, KUBEADM_HOOK)
     # Other hooks run first, because they may need the kubelet, which depends on the local etcd member.
     if victim is None or hooks(victim) != [KUBEADM_HOOK]:
-        return waiting
-    others = [machine for machine in machines if machine is not victim]
-    if others and not any(_reports(machine, *STATIC_PODS) for machine in others):
-        return waiting
-    # The last machine takes etcd with it, and one without a Node has no member that the controller could name.
-    if others and victim.node_seen:
+        return retry_later
+
+    other_machines = [machine for machine in machines if machine is not victim]
+    if other_machines and not any(_all_conditions_true(machine, *STATIC_PODS) for machine in other_machines):
+        return retry_later
+
+    # No member is removed for the last machine of the cluster, or for a machine without a Node, because members are
+    # identified by their Node's name.
+    if other_machines and victim.node_seen:
         if not world.etcd.has_quorum:
             return Result(failed=True)
         if not _keeps_quorum(world, victim):
-            return waiting
+            return retry_later
         if not world.etcd.remove(victim):
             return Result(failed=True)
+
     del victim.annotations[KUBEADM_HOOK]
     world.touch(victim)
-    return waiting
+    return retry_later
 
 
 def _keeps_quorum(world: State, victim: MachineRecord) -> bool:
@@ -168,6 +179,6 @@ def _keeps_quorum(world: State, victim: MachineRecord) -> bool:
     return len(staying) - len(unhealthy) >= quorum(len(staying))
 
 
-def _reports(machine: MachineRecord, *types: str) -> bool:
+def _all_conditions_true(machine: MachineRecord, *types: str) -> bool:
     """Return whether the Machine has all these conditions, and all are True."""
     return all(machine.reports(type_) for type_ in types)

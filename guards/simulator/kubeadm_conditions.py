@@ -33,30 +33,33 @@ def inspect_machines(world: State, pool: Pool, machines: list[MachineRecord]) ->
     """
     for machine in machines:
         if machine.conditions:  # the Machine controller writes the first status
-            _write(world, machine, {"UpToDate": up_to_date(machine)} | _health(world, machine))
+            _write_machine_conditions(
+                world, machine, {"UpToDate": up_to_date(machine)} | _health_conditions(world, machine)
+            )
+
     if world.workload_reachable:
         summaries = {
-            ETCD_HEALTHY: _summary(machines, (ETCD_MEMBER,), _members_without_machine(world, machines)),
-            COMPONENTS_HEALTHY: _summary(machines, STATIC_PODS, []),
+            ETCD_HEALTHY: _summarize(machines, (ETCD_MEMBER,), errors=_members_without_machine(world, machines)),
+            COMPONENTS_HEALTHY: _summarize(machines, STATIC_PODS, errors=[]),
         }
     else:
-        summaries = _without_contact(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
+        summaries = _connection_down_conditions(world, (ETCD_HEALTHY, COMPONENTS_HEALTHY))
     set_conditions(world, pool, summaries)
 
 
-def set_conditions(world: State, pool: Pool, verdicts: dict[str, Verdict]) -> None:
+def set_conditions(world: State, pool: Pool, values: dict[str, Verdict]) -> None:
     """Write these conditions of the KubeadmControlPlane for its current generation, and keep the others."""
-    conditions = pool.conditions | transition(pool.conditions, verdicts, world.wall())
-    generations = pool.condition_generations | dict.fromkeys(verdicts, pool.generation)
+    conditions = pool.conditions | transition(pool.conditions, values, world.wall())
+    generations = pool.condition_generations | dict.fromkeys(values, pool.generation)
     if (conditions, generations) != (pool.conditions, pool.condition_generations):
         pool.conditions = conditions
         pool.condition_generations = generations
         world.touch(pool)
 
 
-def _write(world: State, machine: MachineRecord, verdicts: dict[str, Verdict]) -> None:
+def _write_machine_conditions(world: State, machine: MachineRecord, values: dict[str, Verdict]) -> None:
     """Write conditions of a Machine. Its Ready condition follows later, because another controller computes it."""
-    conditions = machine.conditions | transition(machine.conditions, verdicts, world.wall())
+    conditions = machine.conditions | transition(machine.conditions, values, world.wall())
     if conditions != machine.conditions:
         machine.conditions = conditions
         world.touch(machine)
@@ -64,47 +67,50 @@ def _write(world: State, machine: MachineRecord, verdicts: dict[str, Verdict]) -
         world.engine.after(machine.plan.notice, lambda: observe(world, machine))
 
 
-def _without_contact(world: State, types: tuple[str, ...]) -> dict[str, Verdict]:
+def _connection_down_conditions(world: State, types: tuple[str, ...]) -> dict[str, Verdict]:
     """Return ConnectionDown for each of these condition types once the grace period is over, and nothing before."""
     lost_at = world.cluster.contact_lost_at
     if lost_at is None or not has_lost_contact(world):
         return {}
-    return dict.fromkeys(types, connection_down(lost_at)[0])
+    condition, _ = connection_down(lost_at)
+    return dict.fromkeys(types, condition)
 
 
-def _health(world: State, machine: MachineRecord) -> dict[str, Verdict]:
+def _health_conditions(world: State, machine: MachineRecord) -> dict[str, Verdict]:
     if not world.workload_reachable:
-        return _without_contact(world, KUBEADM_GATES)
-    return _static_pods(machine) | {ETCD_MEMBER: _etcd_member(world, machine)}
+        return _connection_down_conditions(world, KUBEADM_GATES)
+    return _static_pod_conditions(machine) | {ETCD_MEMBER: _etcd_member_condition(world, machine)}
 
 
-def _static_pods(machine: MachineRecord) -> dict[str, Verdict]:
+def _static_pod_conditions(machine: MachineRecord) -> dict[str, Verdict]:
     """Return the conditions of the static pods and of the Node's labels (UpdateStaticPodConditions).
 
     A Node that is NotReady does not affect them. They are Unknown only if the kubelet is silent.
     """
     node = machine.node
-    everything = (NODE_LABELS, *STATIC_PODS)
-    labelled = {NODE_LABELS: Verdict("True", "Set")}
+    all_types = (NODE_LABELS, *STATIC_PODS)
+    labels_set = {NODE_LABELS: Verdict("True", "Set")}
     if machine.deleted:
         has_node = node is not None and machine.node_seen and not node.removed
-        return dict.fromkeys(everything, DELETING) | (labelled if has_node else {})
+        return dict.fromkeys(all_types, DELETING) | (labels_set if has_node else {})
+
     if node is None or not machine.node_seen:
-        return dict.fromkeys(everything, _not_inspected(awaited_node(machine)))
+        return dict.fromkeys(all_types, _inspection_failed(awaited_node(machine)))
     if node.removed:
-        return dict.fromkeys(everything, _not_inspected(f"Node {node.name} does not exist"))
+        return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} does not exist"))
     if node.status == "Unknown":
-        return dict.fromkeys(everything, _not_inspected(f"Node {node.name} is unreachable"))
+        return dict.fromkeys(all_types, _inspection_failed(f"Node {node.name} is unreachable"))
     if node.off:
         return {}  # nothing updates the status of the pods until Kubernetes notices the silence
+
     if not machine.booted:
         starting = Verdict("False", "Provisioning", "Waiting for startup or readiness probes")
-        return labelled | dict.fromkeys(STATIC_PODS, starting)
+        return labels_set | dict.fromkeys(STATIC_PODS, starting)
     failed = {ETCD_POD: Verdict("False", "Failed", "CrashLoopBackOff")} if machine.etcd_stopped else {}
-    return labelled | dict.fromkeys(STATIC_PODS, Verdict("True", "Running")) | failed
+    return labels_set | dict.fromkeys(STATIC_PODS, Verdict("True", "Running")) | failed
 
 
-def _etcd_member(world: State, machine: MachineRecord) -> Verdict:
+def _etcd_member_condition(world: State, machine: MachineRecord) -> Verdict:
     """Return EtcdMemberHealthy (updateManagedEtcdConditions, compareMachinesAndMembers).
 
     The controller asks one member for the list of all. So a voter counts as healthy even if it is down.
@@ -115,28 +121,30 @@ def _etcd_member(world: State, machine: MachineRecord) -> Verdict:
     if machine.deleted:
         return DELETING
     if not machine.node_seen:
-        return _not_inspected(awaited_node(machine))
+        return _inspection_failed(awaited_node(machine))
     if member is None or not world.etcd.has_quorum:
-        return _not_inspected("Failed to get etcd members: context deadline exceeded")
+        return _inspection_failed("Failed to get etcd members: context deadline exceeded")
     if member.learner:
         return Verdict("False", "NotHealthy", "Waiting for learner etcd member to be promoted")
+
     alarms = [alarm.split()[0] for alarm in world.etcd.alarms if alarm.endswith(f" {member.id:x}")]
     if alarms:
         return Verdict("False", "NotHealthy", f"Etcd reports alarms: {', '.join(alarms)}")
     return Verdict("True", "Healthy")
 
 
-def _not_inspected(message: str) -> Verdict:
+def _inspection_failed(message: str) -> Verdict:
     return Verdict("Unknown", "InspectionFailed", message)
 
 
 def _members_without_machine(world: State, machines: list[MachineRecord]) -> list[str]:
+    """Return an error line for each etcd member whose name is not the Node name of any Machine."""
     nodes = {machine.node_seen for machine in machines}
     names = [member.name for member in world.etcd.members if member.name not in nodes]
     return [f"* Etcd member {name} does not have a corresponding Machine" for name in names]
 
 
-def _summary(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> Verdict:
+def _summarize(machines: list[MachineRecord], types: tuple[str, ...], errors: list[str]) -> Verdict:
     """Summarize conditions of the Machines for the KubeadmControlPlane (aggregateConditionsFromMachinesToKCP)."""
     statuses = {"False"} if errors else set()
     names_by_message: dict[str, list[str]] = {}

@@ -19,31 +19,40 @@ def write_status(
     If the reconcile has `failed`, `observedGeneration` is not updated. A DELETE that the gate rejects fails the
     reconcile, so the field lags for as long as the gate holds a rollout.
     """
-    progress = {"RollingOut": _rolling_out(machines), "ScalingUp": _scaling_up(pool, machines, waits_for)}
+    progress = {
+        "RollingOut": _rolling_out_condition(machines),
+        "ScalingUp": _scaling_up_condition(pool, machines, waits_for),
+    }
     set_conditions(world, pool, progress)
+
     status = counters(machines) | {"version": lowest_version(pool, machines)}
-    observed = pool.observed if failed else pool.generation
-    if (status, observed) != (pool.status, pool.observed):
+    observed_generation = pool.observed if failed else pool.generation
+    if (status, observed_generation) != (pool.status, pool.observed):
         pool.status = status
-        pool.observed = observed
+        pool.observed = observed_generation
         world.touch(pool)
     copy_to_cluster(world, pool, machines)
 
 
-def _rolling_out(machines: list[MachineRecord]) -> Verdict:
+def _rolling_out_condition(machines: list[MachineRecord]) -> Verdict:
+    """Return the RollingOut condition, which lists why machines are outdated, with version changes first."""
     outdated = [machine for machine in machines if machine.reports("UpToDate", "False")]
     if not outdated:
         return Verdict("False", "NotRollingOut")
+
     reasons = set()
     for machine in outdated:
         reasons.update(machine.conditions["UpToDate"].message.splitlines())
     ordered = sorted(reasons, key=lambda line: (not line.startswith("* Version"), line))
-    return Verdict("True", "RollingOut", "\n".join((f"Rolling out {len(outdated)} not up-to-date replicas", *ordered)))
+    heading = f"Rolling out {len(outdated)} not up-to-date replicas"
+    return Verdict("True", "RollingOut", "\n".join((heading, *ordered)))
 
 
-def _scaling_up(pool: Pool, machines: list[MachineRecord], waits_for: tuple[str, ...]) -> Verdict:
+def _scaling_up_condition(pool: Pool, machines: list[MachineRecord], waits_for: tuple[str, ...]) -> Verdict:
+    """Return the ScalingUp condition, which names the unhealthy components that block a new Machine."""
     if len(machines) >= pool.replicas:
         return Verdict("False", "NotScalingUp")
+
     message = f"Scaling up from {len(machines)} to {pool.replicas} replicas"
     if waits_for:
         message += " is blocked because:"

@@ -1,7 +1,7 @@
 """The simulated Machine lifecycle up to deletion: creation, provisioning, boot, join, Ready and reboot.
 
-Each stage schedules the next, with the duration from the machine's plan. `observe` writes the status, as the Machine
-controller does.
+Each stage schedules the next, with the duration from the machine's plan.
+`observe` writes the status, as the Machine controller does.
 """
 
 from collections.abc import Callable
@@ -38,6 +38,7 @@ def create_machine(world: State, pool: Pool, template: Template, owner: Record) 
     shares_name = pool.kind != "TalosControlPlane"
     config = world.record(pool.bootstrap, name if shares_name else f"{name}-config", labels)
     infrastructure = world.record("MetalMachine", name if shares_name else f"{name}-metal", labels)
+
     machine = MachineRecord(
         kind="Machine",
         name=name,
@@ -123,6 +124,7 @@ def _boot_id(world: State, machine: MachineRecord) -> str:
 
 
 def _finish_boot(world: State, machine: MachineRecord) -> None:
+    """End the Talos boot sequence. A control-plane machine retries until its etcd member is promoted to a voter."""
     if machine.pool.scope == "control-plane" and not world.etcd.promote(machine):
         _schedule(world, machine, RETRY, _finish_boot)
         return
@@ -174,18 +176,22 @@ def _mark_node_unknown(world: State, machine: MachineRecord) -> None:
 
 
 def _return_from_reboot(world: State, machine: MachineRecord) -> None:
+    """Start the kernel again, and schedule the rest of the boot. A machine that stays broken does not become Ready."""
     if not machine.away:
         return  # the machine lost power during the reboot
+
     machine.away = False
     machine.etcd_stopped = False
     machine.booted_at = world.now()
     world.etcd.give_back(machine)
+
     healed = machine.name not in world.broken
     if healed:
         machine.plan = machine.plan.healed(world.usual_plan(machine.name))
     if machine.node is None:
         _schedule(world, machine, machine.plan.boot, _register_node)
         return
+
     machine.node = Node(name=machine.hostname, boot_id=_boot_id(world, machine), removed=machine.node.removed)
     world.touch(machine)  # at least the boot ID has changed
     observe(world, machine)
@@ -205,12 +211,14 @@ def observe(world: State, machine: MachineRecord) -> None:
             world.touch(machine)
         return
     if world.engine.seconds < machine.lag_until:
-        return  # `hold_back` has scheduled another update for when the lag ends
-    verdicts = machine_conditions(machine, world.wall(), _node_verdicts(world, machine))
-    conditions = transition(machine.conditions, verdicts, world.wall())
+        return  # a test delays the controller, and has scheduled another update for when the delay ends
+
+    values = machine_conditions(machine, world.wall(), _observed_node_conditions(world, machine))
+    conditions = transition(machine.conditions, values, world.wall())
     node_name = machine.node.name if machine.node and world.workload_reachable else machine.node_seen
     if (conditions, node_name, machine.generation) == (machine.conditions, machine.node_seen, machine.observed):
         return
+
     if node_name and not machine.node_seen:
         machine.node_seen_at = world.wall()
     machine.conditions = conditions
@@ -222,7 +230,7 @@ def observe(world: State, machine: MachineRecord) -> None:
     world.poke(machine.pool)
 
 
-def _node_verdicts(world: State, machine: MachineRecord) -> tuple[Verdict, Verdict]:
+def _observed_node_conditions(world: State, machine: MachineRecord) -> tuple[Verdict, Verdict]:
     """Return the simulated Machine's NodeReady and NodeHealthy conditions.
 
     If the workload cluster is unreachable, both keep their last values for a grace period and then report

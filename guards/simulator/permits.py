@@ -15,6 +15,7 @@ STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
     "clusterUID", "currentSetsExpireAt",
 }  # fmt: skip
+"""The fields that the CRD declares in the RolloutPermit's status."""
 
 
 def install(world: State) -> None:
@@ -40,6 +41,7 @@ def update_status(world: State, record: Stored, body: Object, *, dry_run: bool) 
     status = body.get("status") or {}
     _validate(record, status)
     world.admission.check_status(status, record.body.get("status") or {})
+
     if dry_run:
         return replace(record, body={"status": status})
     write_status(world, record, status)
@@ -51,12 +53,13 @@ def _validate(record: Stored, status: Object) -> None:
     if unknown := status.keys() - STATUS_FIELDS:
         raise Invalid(f'{record.kind} {record.name}: unknown field "status.{min(unknown)}"')
     for permit in status.get("permits") or []:
-        _require_fields(record, permit, permit.get("kind"), {"kind", "name", "uid"})
+        _require_fields(record, permit, target_kind=permit.get("kind"), required={"kind", "name", "uid"})
     for target, override in (status.get("overrides") or {}).items():
-        _require_fields(record, override, target.partition("/")[0], {"by", "reason"})
+        _require_fields(record, override, target_kind=target.partition("/")[0], required={"by", "reason"})
 
 
 def _require_fields(record: Stored, entry: Object, target_kind: str, required: set[str]) -> None:
+    """Raise Invalid if a permit or override lacks a required field. An entry for a MachineSet needs two more."""
     if target_kind == "MachineSet":
         required = required | {"generation", "floor"}
     if missing := required - entry.keys():

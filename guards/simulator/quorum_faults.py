@@ -16,40 +16,81 @@ from guards.simulator.remediation_faults import SecondFault, hang_and, on_neighb
 from guards.simulator.timing import NEVER
 
 
-def _omit_own_member(stage: Stage) -> Callable[[], None]:
-    return partial(etcd_faults.differ, stage.world, stage.neighbour, unlisted=stage.neighbour)
+def _omit_own_member(context: Stage) -> Callable[[], None]:
+    return partial(etcd_faults.differ, context.world, context.neighbour, unlisted=context.neighbour)
 
 
-def _omit_another_member(stage: Stage) -> Callable[[], None]:
-    return partial(etcd_faults.differ, stage.world, stage.neighbour, unlisted=f"{stage.pool.name}-2")
+def _omit_another_member(context: Stage) -> Callable[[], None]:
+    return partial(etcd_faults.differ, context.world, context.neighbour, unlisted=f"{context.pool.name}-2")
 
 
-def _hang_as_second_voter(stage: Stage) -> None:
+def _hang_as_second_voter(context: Stage) -> None:
     """Make the replacement machine hang after it has become one of two etcd voters.
 
     The other voter has no quorum without it.
     """
-    world = stage.world
-    name = stage.newcomer
+    world = context.world
+    name = context.newcomer
     world.plan(name, settle=NEVER, ready=NEVER)
-    stage.meanwhile(1, lambda: world.etcd.promote(faults.named(world, name)))
+    context.meanwhile(1, lambda: world.etcd.promote(faults.named(world, name)))
 
 
-def _fault(name: str, rule: str, summary: str, second_fault: SecondFault) -> Fault:
+def _quorum_fault(name: str, rule: str, summary: str, second_fault: SecondFault) -> Fault:
+    """Return a control-plane fault in which the new machine hangs, and `second_fault` then damages etcd."""
     return Fault(
-        name, summary, Exit.TIMED_OUT, hang_and(second_fault), rule, scope="control-plane", remediates=True, hung=True
+        name=name,
+        summary=summary,
+        expected=Exit.TIMED_OUT,
+        inject=hang_and(second_fault),
+        rule=rule,
+        scope="control-plane",
+        remediates=True,
+        hung=True,
     )
 
 
 QUORUM_FAULTS = (
-    _fault("no-quorum", "Q-silent", "another machine's etcd is down", on_neighbour(etcd_faults.stop_etcd)),
-    _fault("learner", "Q-learner", "another machine's etcd is still a learner", on_neighbour(etcd_faults.demote)),
-    _fault("no-member", "Q-member", "another machine's etcd is not in its member list", _omit_own_member),
-    _fault("no-leader", "Q-leader", "another machine's etcd has no leader", on_neighbour(etcd_faults.leaderless)),
-    _fault("etcd-alarm", "Q-alarm", "etcd has run out of space", on_neighbour(etcd_faults.raise_alarm)),
-    _fault("split-lists", "Q-lists", "etcd members report different member lists", _omit_another_member),
-    _fault(
-        "stale-member", "Q-unmatched", "a deleted machine is still an etcd member", on_neighbour(etcd_faults.outlive)
+    _quorum_fault(
+        name="no-quorum",
+        rule="Q-silent",
+        summary="another machine's etcd is down",
+        second_fault=on_neighbour(etcd_faults.stop_etcd),
+    ),
+    _quorum_fault(
+        name="learner",
+        rule="Q-learner",
+        summary="another machine's etcd is still a learner",
+        second_fault=on_neighbour(etcd_faults.demote),
+    ),
+    _quorum_fault(
+        name="no-member",
+        rule="Q-member",
+        summary="another machine's etcd is not in its member list",
+        second_fault=_omit_own_member,
+    ),
+    _quorum_fault(
+        name="no-leader",
+        rule="Q-leader",
+        summary="another machine's etcd has no leader",
+        second_fault=on_neighbour(etcd_faults.leaderless),
+    ),
+    _quorum_fault(
+        name="etcd-alarm",
+        rule="Q-alarm",
+        summary="etcd has run out of space",
+        second_fault=on_neighbour(etcd_faults.raise_alarm),
+    ),
+    _quorum_fault(
+        name="split-lists",
+        rule="Q-lists",
+        summary="etcd members report different member lists",
+        second_fault=_omit_another_member,
+    ),
+    _quorum_fault(
+        name="stale-member",
+        rule="Q-unmatched",
+        summary="a deleted machine is still an etcd member",
+        second_fault=on_neighbour(etcd_faults.outlive),
     ),
     Fault(
         name="one-of-two",

@@ -11,7 +11,7 @@ from guards.simulator.timing import Plan
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Record:
-    """One simulated API object. `version` is its resourceVersion, and `observed` its observedGeneration."""
+    """One simulated API object."""
 
     kind: str
     name: str
@@ -23,9 +23,11 @@ class Record:
     generation: int = 1
     observed: int = 1
     version: int = 0
+    """The object's resourceVersion."""
     missing: frozenset[str] = frozenset()
     """Parts of the status that API responses omit, to simulate incomplete objects."""
     deleted: datetime | None = None
+    """The object's deletionTimestamp."""
     status: dict[str, object] = field(default_factory=dict)
     """The status that the object's controller last wrote, as plain counters and strings."""
 
@@ -49,6 +51,8 @@ class Template:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
+    """A status condition. `since` is its lastTransitionTime."""
+
     status: str
     reason: str
     message: str
@@ -57,6 +61,8 @@ class Condition:
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class ClusterRecord(Record):
+    """A Cluster, with the name and kind of its control plane."""
+
     control_plane: str
     control_plane_kind: str
     paused: bool = False
@@ -91,6 +97,8 @@ class Pool(Record):
     """True if a runtime extension applies every change in place, except a new infrastructure template."""
     changed: datetime | None = None
     """When a commit last changed the spec."""
+
+    # The state of the pool's controller
     failures: int = 0
     """Number of consecutive reconciles of this pool that have failed, as when the admission policy rejects a write."""
     retry_at: float = -math.inf
@@ -132,10 +140,13 @@ class Node:
     name: str
     boot_id: str
     status: str = "False"
+    """The status of the Node's Ready condition."""
     message: str = NETWORK_NOT_READY
     off: bool = False
     removed: bool = False
+    """True once the Node object has been deleted."""
     pressure: bool = False
+    """True if the kubelet reports disk pressure."""
 
     @property
     def serving(self) -> bool:
@@ -159,6 +170,7 @@ class Apid:
     """Faults injected into one machine's Talos API responses. The defaults mean no fault."""
 
     silence: NoAnswer | None = None
+    """Why the API does not answer, or None if it does."""
     hostname: str = ""
     clock: timedelta = timedelta(0)
     """The machine's clock offset from true time, which also shifts its reported boot time."""
@@ -178,8 +190,12 @@ class MachineRecord(Record):
     pool: Pool
     template: Template
     plan: Plan
+    """How long each step of this machine's lifecycle takes."""
     config: Record
+    """The Machine's bootstrap configuration object."""
     infrastructure: Record
+
+    # The host
     server: str = ""
     """The address of the physical server that the machine occupies.
 
@@ -205,6 +221,8 @@ class MachineRecord(Record):
     delete_fails: bool = False
     """True if the control-plane provider fails to delete this Machine after removing its etcd member."""
     apid: Apid = field(default_factory=Apid)
+
+    # Provisioning
     bootstrap_ready: bool = False
     infrastructure_ready: bool = False
     infrastructure_fault: str = ""
@@ -216,6 +234,8 @@ class MachineRecord(Record):
     node_seen_at: datetime | None = None
     booted: bool = False
     """True once the Talos boot sequence has finished and, on the control plane, the etcd member has joined."""
+
+    # Deletion and in-place updates
     deleting: str = ""
     """Reason of the Machine's Deleting condition. Empty until the Machine controller notices the deletion."""
     drain_started: datetime | None = None

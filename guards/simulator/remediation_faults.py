@@ -26,37 +26,37 @@ It picks the machine to affect, and returns another function that injects the fa
 """
 
 
-def hang_until_reboot(stage: Stage) -> None:
-    hang_at_birth(stage.world, stage.newcomer, heals=True)
+def hang_until_reboot(context: Stage) -> None:
+    hang_at_birth(context.world, context.newcomer, heals=True)
 
 
-def hang_for_good(stage: Stage) -> None:
-    hang_at_birth(stage.world, stage.newcomer, heals=False)
+def hang_for_good(context: Stage) -> None:
+    hang_at_birth(context.world, context.newcomer, heals=False)
 
 
 def hang_and(second_fault: SecondFault) -> Callable[[Stage], None]:
     """Return a fault in which the new machine hangs, and a second fault follows a minute after its Node appears."""
 
-    def inject(stage: Stage) -> None:
-        hang_until_reboot(stage)
-        stage.meanwhile(1, second_fault(stage))
+    def inject(context: Stage) -> None:
+        hang_until_reboot(context)
+        context.meanwhile(1, second_fault(context))
 
     return inject
 
 
 def on_newcomer(fault: Callable[..., None], *arguments: object) -> SecondFault:
     """Apply a function of `faults` to the machine that hangs."""
-    return lambda stage: partial(fault, stage.world, stage.newcomer, *arguments)
+    return lambda context: partial(fault, context.world, context.newcomer, *arguments)
 
 
 def on_neighbour(fault: Callable[..., None], *arguments: object) -> SecondFault:
     """Apply a function of `faults` or `etcd_faults` to another machine of the pool."""
-    return lambda stage: partial(fault, stage.world, stage.neighbour, *arguments)
+    return lambda context: partial(fault, context.world, context.neighbour, *arguments)
 
 
-def _delete_neighbour_with_hook(stage: Stage) -> Callable[[], None]:
-    world = stage.world
-    name = stage.neighbour
+def _delete_neighbour_with_hook(context: Stage) -> Callable[[], None]:
+    world = context.world
+    name = context.neighbour
 
     def delete() -> None:
         faults.hook(world, name)
@@ -65,69 +65,69 @@ def _delete_neighbour_with_hook(stage: Stage) -> Callable[[], None]:
     return delete
 
 
-def _add_orphan(stage: Stage) -> Callable[[], None]:
-    return partial(faults.stray_control_plane, stage.world)
+def _add_orphan(context: Stage) -> Callable[[], None]:
+    return partial(faults.stray_control_plane, context.world)
 
 
-def _hang_before_the_run(stage: Stage) -> None:
+def _hang_before_the_run(context: Stage) -> None:
     """Hang the replacement machine, and let more than `stuckAfter` pass before the run starts."""
-    hang_until_reboot(stage)
-    stage.world.advance(stage.stuck_after + 45 * 60)
+    hang_until_reboot(context)
+    context.world.advance(context.stuck_after + 45 * 60)
 
 
-def _hang_during_an_outage(stage: Stage) -> None:
+def _hang_during_an_outage(context: Stage) -> None:
     """Simulate a new machine that hangs, and an outage of the management cluster's API at the same time.
 
     The API comes back 30 s after the machine has been down for `stuckAfter`, the time after which it counts as stuck.
     """
-    hang_until_reboot(stage)
-    outage_seconds = min(stage.stuck_after, 8 * 60)
-    stage.meanwhile(
-        (stage.stuck_after - outage_seconds) / 60, partial(faults.cut_management, stage.world, outage_seconds + 30)
-    )
+    hang_until_reboot(context)
+    outage_seconds = min(context.stuck_after, 8 * 60)
+    minutes_until_outage = (context.stuck_after - outage_seconds) / 60
+    start_outage = partial(faults.cut_management, context.world, outage_seconds + 30)
+    context.meanwhile(minutes_until_outage, start_outage)
 
 
-def _hang_and_lose_the_server(stage: Stage) -> None:
-    hang_for_good(stage)
-    stage.meanwhile(1, partial(faults.break_infrastructure, stage.world, stage.newcomer))
+def _hang_and_lose_the_server(context: Stage) -> None:
+    hang_for_good(context)
+    context.meanwhile(1, partial(faults.break_infrastructure, context.world, context.newcomer))
 
 
-def _pause_newcomer(stage: Stage) -> Callable[[], None]:
-    return partial(faults.pause, stage.world, "Machine", stage.newcomer)
+def _pause_newcomer(context: Stage) -> Callable[[], None]:
+    return partial(faults.pause, context.world, "Machine", context.newcomer)
 
 
-def _hold_cluster(stage: Stage) -> Callable[[], None]:
-    return partial(faults.annotate_cluster, stage.world, HOLD_ANNOTATION, "the disks are being swapped")
+def _hold_cluster(context: Stage) -> Callable[[], None]:
+    return partial(faults.annotate_cluster, context.world, HOLD_ANNOTATION, "the disks are being swapped")
 
 
-def _restore_backup(stage: Stage) -> Callable[[], None]:
-    return lambda: setattr(stage.world, "restored", "a resourceVersion went back from 5000 to 1200")
+def _restore_backup(context: Stage) -> Callable[[], None]:
+    return lambda: setattr(context.world, "restored", "a resourceVersion went back from 5000 to 1200")
 
 
-def _take_lease(stage: Stage) -> Callable[[], None]:
-    lease = lease_name(stage.world.cluster.name)
-    return partial(faults.edit_lease, stage.world, lease, holderIdentity="argo/argo/another-run/1")
+def _take_lease(context: Stage) -> Callable[[], None]:
+    lease = lease_name(context.world.cluster.name)
+    return partial(faults.edit_lease, context.world, lease, holderIdentity="argo/argo/another-run/1")
 
 
 # If a rule blocks the remediation, the run usually times out.
-_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, hung=True)
+_remediation_fault = partial(Fault, expected=Exit.TIMED_OUT, remediates=True, hung=True)
 
 REMEDIATION_FAULTS = (
-    _fault(
+    _remediation_fault(
         "held-by-hook",
         "a hook blocks the deletion of an old machine; this is never remediated",
-        inject=lambda stage: faults.hook(stage.world, stage.leaving),
+        inject=lambda context: faults.hook(context.world, context.leaving),
         hung=False,
     ),
-    _fault("reboot-heals", "a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE),
-    _fault(
+    _remediation_fault("reboot-heals", "a reboot fixes it", rule="act", inject=hang_until_reboot, expected=Exit.DONE),
+    _remediation_fault(
         "delete-after-reboot",
         "a reboot does not help, so it is deleted",
         rule="act",
         inject=hang_for_good,
         expected=Exit.DONE,
     ),
-    _fault(
+    _remediation_fault(
         "budget-spent",
         "a reboot does not help and uses up maxRemediations",
         rule="R-budget",
@@ -135,7 +135,7 @@ REMEDIATION_FAULTS = (
         expected=Exit.REFUSED,
         parameters={"maxRemediations": "1"},
     ),
-    _fault(
+    _remediation_fault(
         "reboots-only",
         "a reboot does not help and deletes are disabled",
         rule="R-ladder",
@@ -143,99 +143,107 @@ REMEDIATION_FAULTS = (
         expected=Exit.REFUSED,
         parameters={"remediate": "reboot"},
     ),
-    _fault(
+    _remediation_fault(
         "neighbour-down",
         "another machine is down too",
         rule="R-others",
         inject=hang_and(on_neighbour(faults.not_ready)),
         parameters=BUDGET_OF_TWO,
     ),
-    _fault(
+    _remediation_fault(
         "neighbour-updating",
         "another machine is being updated in place",
         rule="R-updating",
         inject=hang_and(on_neighbour(faults.annotate, UPDATE_IN_PROGRESS)),
         parameters=BUDGET_OF_TWO,
     ),
-    _fault(
+    _remediation_fault(
         "neighbour-deleting",
         "a hook blocks the deletion of another machine",
         rule="R-deleting",
         inject=hang_and(_delete_neighbour_with_hook),
         parameters=BUDGET_OF_TWO,
     ),
-    _fault(
+    _remediation_fault(
         "restored",
         "the management cluster is restored from a backup",
         rule="R-restored",
         inject=hang_and(_restore_backup),
     ),
-    _fault(
+    _remediation_fault(
         "reboot-refused",
         "Talos refuses to reboot it",
         rule="R-refused",
         inject=hang_and(on_newcomer(faults.reboot_fault, RebootFault.REFUSED)),
         expected=Exit.REFUSED,
     ),
-    _fault("orphan", "an orphaned control-plane machine appears", rule="R-foreign", inject=hang_and(_add_orphan)),
-    _fault(
+    _remediation_fault(
+        "orphan", "an orphaned control-plane machine appears", rule="R-foreign", inject=hang_and(_add_orphan)
+    ),
+    _remediation_fault(
         "hands-off",
         "it is annotated with skip-remediation",
         rule="R-hands-off",
         inject=hang_and(on_newcomer(faults.annotate, SKIP_REMEDIATION)),
     ),
-    _fault("machine-paused", "an operator has paused it", rule="R-paused", inject=hang_and(_pause_newcomer)),
-    _fault("cluster-held", "the Cluster has the hold annotation", rule="R-hold", inject=hang_and(_hold_cluster)),
-    _fault(
+    _remediation_fault(
+        "machine-paused", "an operator has paused it", rule="R-paused", inject=hang_and(_pause_newcomer)
+    ),
+    _remediation_fault(
+        "cluster-held", "the Cluster has the hold annotation", rule="R-hold", inject=hang_and(_hold_cluster)
+    ),
+    _remediation_fault(
         "down-before",
         "it had been hanging for an hour when the run began",
         rule="R-before",
         inject=_hang_before_the_run,
         parameters=BUDGET_OF_TWO,
     ),
-    _fault(
+    _remediation_fault(
         "own-node",
         "the run's own pod is on it",
         rule="R-own-node",
         inject=hang_until_reboot,
         parameters={"nodeName": "{newcomer}"},
     ),
-    _fault(
+    _remediation_fault(
         "just-back",
         "the management API has only just recovered",
         rule="R-sight",
         inject=_hang_during_an_outage,
         expected=Exit.DONE,
     ),
-    _fault(
+    _remediation_fault(
         "neighbour-silent",
         "another machine does not answer the Talos API",
         rule="R-silence",
         inject=hang_and(on_neighbour(faults.silence, NoAnswer.UNREACHABLE)),
     ),
-    _fault(
+    _remediation_fault(
         "wrong-machine",
         "another machine answers at its address",
         rule="R-identity",
         inject=hang_and(on_newcomer(faults.rename, "somebody-else")),
     ),
-    _fault(
+    _remediation_fault(
         "maintenance",
         "its disk is wiped, it waits for a configuration",
         rule="R-maintenance",
         inject=hang_and(on_newcomer(faults.silence, NoAnswer.UNKNOWN_AUTHORITY)),
     ),
-    _fault(
+    _remediation_fault(
         "installing",
         "Talos is still installing",
         rule="R-stage",
         inject=hang_and(on_newcomer(faults.stage, "installing")),
     ),
-    _fault(
+    _remediation_fault(
         "no-infrastructure",
         "a reboot does not help and the provider has lost the server",
         rule="R-infrastructure",
         inject=_hang_and_lose_the_server,
     ),
-    _fault("lease-taken", "another run takes the Cluster's Lease", rule="R-withheld", inject=hang_and(_take_lease)),
+    _remediation_fault(
+        "lease-taken", "another run takes the Cluster's Lease", rule="R-withheld", inject=hang_and(_take_lease)
+    ),
 )

@@ -1,7 +1,7 @@
 """Simulated rollout faults without remediation: failing machines, slow Nodes and API outages.
 
-Each function schedules a fault in a rollout that has just begun. `stage.leaving` is the first machine to be replaced,
-`stage.newcomer` its successor, and `stage.neighbour` an old machine that is still in service.
+Each function schedules a fault in a rollout that has just begun. `context.leaving` is the first machine to be replaced,
+`context.newcomer` its successor, and `context.neighbour` an old machine that is still in service.
 """
 
 from functools import partial
@@ -12,64 +12,89 @@ from guards.simulator.fault import MINUTE, Fault, Stage
 from guards.simulator.timing import NEVER
 
 
-def second_failure(stage: Stage) -> None:
+def second_failure(context: Stage) -> None:
     """Power off another machine of the pool two minutes after the first replacement machine is created."""
-    world = stage.world
-    power_off = partial(faults.power_loss, world, stage.neighbour)
+    world = context.world
+    power_off = partial(faults.power_loss, world, context.neighbour)
 
     def newcomer_exists() -> bool:
-        return world.machine(stage.newcomer) is not None
+        return world.machine(context.newcomer) is not None
 
     world.once(newcomer_exists, lambda: world.engine.after(2 * MINUTE, power_off))
 
 
-def never_boots(stage: Stage) -> None:
-    stage.world.plan(stage.newcomer, boot=NEVER)
+def never_boots(context: Stage) -> None:
+    context.world.plan(context.newcomer, boot=NEVER)
 
 
-def never_drains(stage: Stage) -> None:
-    stage.world.plan(stage.leaving, drain=NEVER)
+def never_drains(context: Stage) -> None:
+    context.world.plan(context.leaving, drain=NEVER)
 
 
-def ready_after(seconds: float, stage: Stage) -> None:
+def ready_after(seconds: float, context: Stage) -> None:
     """Make every new machine become Ready `seconds` after its Node registers."""
-    replicas = stage.pool.replicas
+    replicas = context.pool.replicas
     for number in range(replicas + 1, 2 * replicas + 1):
-        stage.world.plan(f"{stage.pool.name}-{number}", ready=seconds)
+        context.world.plan(f"{context.pool.name}-{number}", ready=seconds)
 
 
-def workload_outage(stage: Stage) -> None:
-    stage.world.at(8 * MINUTE, partial(faults.cut_workload, stage.world))
-    stage.world.at(15 * MINUTE, partial(faults.restore_workload, stage.world))
+def workload_outage(context: Stage) -> None:
+    """Make the workload cluster's API unreachable from minute 8 to minute 15."""
+    context.world.at(8 * MINUTE, partial(faults.cut_workload, context.world))
+    context.world.at(15 * MINUTE, partial(faults.restore_workload, context.world))
 
 
-def outage(stage: Stage, minutes: int = 4) -> None:
-    stage.world.at(5 * MINUTE, partial(faults.cut_management, stage.world, minutes * MINUTE))
+def outage(context: Stage, minutes: int = 4) -> None:
+    """Make the management cluster's API unreachable for `minutes`, beginning at minute 5."""
+    context.world.at(5 * MINUTE, partial(faults.cut_management, context.world, minutes * MINUTE))
 
 
 ROLL_FAULTS = (
     Fault(
-        "second-failure", "another machine dies while one is being replaced", Exit.REFUSED, second_failure, rule="G2"
+        name="second-failure",
+        summary="another machine dies while one is being replaced",
+        expected=Exit.REFUSED,
+        inject=second_failure,
+        rule="G2",
     ),
-    Fault("stuck", "a new machine never boots", Exit.TIMED_OUT, never_boots),
-    Fault("stuck-drain", "an old machine never drains", Exit.TIMED_OUT, never_drains, scope="workers"),
+    Fault(name="stuck", summary="a new machine never boots", expected=Exit.TIMED_OUT, inject=never_boots),
     Fault(
-        "late-nodes",
-        "new machines are Ready 55 s after their Node",
-        Exit.DONE,
-        partial(ready_after, 55.0),
+        name="stuck-drain",
+        summary="an old machine never drains",
+        expected=Exit.TIMED_OUT,
+        inject=never_drains,
+        scope="workers",
+    ),
+    Fault(
+        name="late-nodes",
+        summary="new machines are Ready 55 s after their Node",
+        expected=Exit.DONE,
+        inject=partial(ready_after, 55.0),
         rule="G3",
         scope="control-plane",
     ),
     Fault(
-        "too-late-nodes",
-        "new machines are Ready 5 min after their Node",
-        Exit.REFUSED,
-        partial(ready_after, 5 * MINUTE),
+        name="too-late-nodes",
+        summary="new machines are Ready 5 min after their Node",
+        expected=Exit.REFUSED,
+        inject=partial(ready_after, 5 * MINUTE),
         rule="G2",
         scope="control-plane",
     ),
-    Fault("blind", "the workload API is unreachable from minute 8 to 15", Exit.DONE, workload_outage, rule="G4"),
-    Fault("outage", "the management API is unreachable from minute 5 to 9", Exit.DONE, outage),
-    Fault("long-outage", "the management API is unreachable for 20 min", Exit.UNREACHABLE, partial(outage, minutes=20)),
+    Fault(
+        name="blind",
+        summary="the workload API is unreachable from minute 8 to 15",
+        expected=Exit.DONE,
+        inject=workload_outage,
+        rule="G4",
+    ),
+    Fault(
+        name="outage", summary="the management API is unreachable from minute 5 to 9", expected=Exit.DONE, inject=outage
+    ),
+    Fault(
+        name="long-outage",
+        summary="the management API is unreachable for 20 min",
+        expected=Exit.UNREACHABLE,
+        inject=partial(outage, minutes=20),
+    ),
 )

@@ -26,6 +26,7 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
     room = pool.replicas + surge - sum(max(size.spec, size.existing) for size in sizes)
     new_replicas = min(pool.replicas, new.spec + max(room, 0))
 
+    # The old MachineSets may shrink as long as `min_available` machines remain, not counting those being deleted.
     min_available = max(pool.replicas - unavailable, 0)
     leaving = max(new.existing - min(new.spec, new_replicas), 0)
     leaving += sum(max(size.existing - size.spec, 0) for size in old)
@@ -39,7 +40,10 @@ def planned_replicas(pool: Pool, new: Size, old: list[Size]) -> list[int]:
 
 
 def _break_deadlock(sizes: list[Size], planned: list[int]) -> None:
-    """If nothing moves and only old MachineSets have unavailable machines, remove one, ignoring maxUnavailable."""
+    """Lower `planned` by one replica if the rollout is stuck on an unavailable machine of an old MachineSet.
+
+    This applies only if no MachineSet is scaling and all new machines are available. It ignores maxUnavailable.
+    """
     is_idle = all(size.spec == size.existing == replicas for size, replicas in zip(sizes, planned, strict=True))
     degraded = [index for index, size in enumerate(sizes) if size.available < size.existing]
     if is_idle and degraded and degraded[0] > 0:  # index 0 is the new MachineSet
@@ -53,6 +57,7 @@ def _scale_down(old: list[Size], allowance: int, spare: int) -> list[int]:
     assumed to hit an available machine, because the controller cannot choose which one is deleted.
     """
     planned = [size.spec for size in old]
+    # The first pass removes only unavailable replicas. The second may also remove available ones.
     for keep_available in (True, False):
         for index, size in enumerate(old):
             target = max(planned[index] - allowance, size.available if keep_available else 0)
@@ -71,14 +76,14 @@ def fenceposts(pool: Pool) -> tuple[int, int]:
 
     If both are 0, maxUnavailable becomes 1.
     """
-    surge = math.ceil(_in_machines(pool.max_surge, pool.replicas, default=1))
-    unavailable = math.floor(_in_machines(pool.max_unavailable, pool.replicas, default=0))
+    surge = math.ceil(_to_machine_count(pool.max_surge, pool.replicas, default=1))
+    unavailable = math.floor(_to_machine_count(pool.max_unavailable, pool.replicas, default=0))
     if surge == 0 and unavailable == 0:
         return 0, 1
     return surge, unavailable
 
 
-def _in_machines(value: int | str | None, replicas: int, *, default: int) -> float:
+def _to_machine_count(value: int | str | None, replicas: int, *, default: int) -> float:
     """Convert a number, or a percentage of the replicas, to a number of machines."""
     if value is None:
         return default

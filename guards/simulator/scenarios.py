@@ -54,14 +54,14 @@ def commit(world: World) -> None:
     world.change(WORKERS, version=NEW_VERSION)
 
 
-def _one_by_one(world: World) -> None:
+def _upgrade_pools_in_turn(world: World) -> None:
     """Simulate upgrading the control plane and then the workers, strictly one machine at a time.
 
     Each new control-plane Node becomes Ready before the next old machine is deleted, so two machines are never down
     together, even briefly.
     """
     world.change(CONTROL_PLANE, version=NEW_VERSION)
-    for number in range(4, 7):
+    for number in range(4, 7):  # the successors of machines 1 to 3
         world.plan(f"{CONTROL_PLANE}-{number}", ready=4.0)
 
     def control_plane_is_done() -> bool:
@@ -95,26 +95,29 @@ def _community_scenario(
         if inject:
             inject(Stage(world, world.control_plane))
 
-    return Scenario(name, f"talos-community: {summary}", expected, prepare, parameters=WITH_COMMUNITY)
+    return Scenario(
+        name=name, summary=f"talos-community: {summary}", expected=expected, prepare=prepare, parameters=WITH_COMMUNITY
+    )
 
 
 def _commit_with_surge(world: World) -> None:
     world.change(CONTROL_PLANE, version=NEW_VERSION, max_surge=1)
 
 
-def _ready_after(seconds: float, world: Simulation) -> None:
+def _upgrade_with_late_nodes(seconds: float, world: Simulation) -> None:
+    """Upgrade the control plane, whose new Nodes become Ready `seconds` after they register."""
     world.change(CONTROL_PLANE, version=NEW_VERSION)
     roll_faults.ready_after(seconds, Stage(world, world.control_plane))
 
 
-def _slow_nodes(world: Simulation) -> None:
+def _upgrade_with_slow_nodes(world: Simulation) -> None:
     commit(world)
     for pool in world.pools():
         roll_faults.ready_after(12 * MINUTE, Stage(world, pool))
 
 
-def _add_volume(stage: Stage) -> None:
-    stage.world.volume = Volume(stage.world, stage.pool, 30 * MINUTE)
+def _add_volume(context: Stage) -> None:
+    context.world.volume = Volume(context.world, context.pool, rebuild_seconds=30 * MINUTE)
 
 
 def _commit_and_pause(world: World) -> None:
@@ -128,7 +131,7 @@ def _pause_and_resume(world: World) -> None:
     world.at(25 * MINUTE, partial(faults.resume, world, "TalosControlPlane", CONTROL_PLANE))
 
 
-def _second_commit(world: World) -> None:
+def _commit_twice(world: World) -> None:
     world.change(WORKERS, version=NEW_VERSION)
     world.at(10 * MINUTE, partial(world.change, WORKERS, version="v1.35.2"))
 
@@ -139,61 +142,129 @@ def _commit_and_scale(world: World) -> None:
 
 
 ALL = (
-    Scenario("healthy", "3 control-plane machines and 3 workers roll one by one", Exit.DONE, commit),
-    Scenario("one-by-one", "a commit for the control plane, then one for the workers", Exit.DONE, _one_by_one),
-    Scenario("thirteen", "3 control-plane machines and 10 workers roll one by one", Exit.DONE, commit, workers=10),
-    Scenario("converged", "nothing to do", Exit.DONE, _change_nothing),
-    Scenario("late-nodes", "Nodes are Ready 55 s late: G3 in watch mode", Exit.DONE, partial(_ready_after, 55.0)),
     Scenario(
-        "too-late-nodes",
-        "Nodes are Ready 5 min late: two are down in watch mode",
-        Exit.REFUSED,
-        partial(_ready_after, 5 * MINUTE),
-    ),
-    Scenario("slow-nodes", "a Kubernetes upgrade; each new Node takes 12 min to be Ready", Exit.REFUSED, _slow_nodes),
-    Scenario(
-        "storage-rebuild", "a volume takes 30 min to rebuild after each wipe", Exit.DONE, _upgrade_workers(_add_volume)
+        name="healthy",
+        summary="3 control-plane machines and 3 workers roll one by one",
+        expected=Exit.DONE,
+        prepare=commit,
     ),
     Scenario(
-        "second-failure",
-        "another worker dies while one is being replaced",
-        Exit.REFUSED,
-        _upgrade_workers(roll_faults.second_failure),
+        name="one-by-one",
+        summary="a commit for the control plane, then one for the workers",
+        expected=Exit.DONE,
+        prepare=_upgrade_pools_in_turn,
     ),
     Scenario(
-        "stuck",
-        "a new worker never boots: no progress for workersTimeout",
-        Exit.TIMED_OUT,
-        _upgrade_workers(roll_faults.never_boots),
+        name="thirteen",
+        summary="3 control-plane machines and 10 workers roll one by one",
+        expected=Exit.DONE,
+        prepare=commit,
+        workers=10,
+    ),
+    Scenario(name="converged", summary="nothing to do", expected=Exit.DONE, prepare=_change_nothing),
+    Scenario(
+        name="late-nodes",
+        summary="Nodes are Ready 55 s late: G3 in watch mode",
+        expected=Exit.DONE,
+        prepare=partial(_upgrade_with_late_nodes, 55.0),
     ),
     Scenario(
-        "stuck-drain",
-        "an old worker never drains: no progress for workersTimeout",
-        Exit.TIMED_OUT,
-        _upgrade_workers(roll_faults.never_drains),
+        name="too-late-nodes",
+        summary="Nodes are Ready 5 min late: two are down in watch mode",
+        expected=Exit.REFUSED,
+        prepare=partial(_upgrade_with_late_nodes, 5 * MINUTE),
     ),
     Scenario(
-        "refusal", "maxSurge is 1: preflight fails and prints the pause commands", Exit.REFUSED, _commit_with_surge
+        name="slow-nodes",
+        summary="a Kubernetes upgrade; each new Node takes 12 min to be Ready",
+        expected=Exit.REFUSED,
+        prepare=_upgrade_with_slow_nodes,
     ),
-    Scenario("paused", "the MachineDeployment is paused: preflight fails", Exit.REFUSED, _commit_and_pause),
-    Scenario("brake", "an operator pauses the rollout and resumes it", Exit.DONE, _pause_and_resume),
     Scenario(
-        "blind",
-        "the workload API is unreachable for 7 min: G4 waits",
-        Exit.DONE,
-        _upgrade_workers(roll_faults.workload_outage),
+        name="storage-rebuild",
+        summary="a volume takes 30 min to rebuild after each wipe",
+        expected=Exit.DONE,
+        prepare=_upgrade_workers(_add_volume),
     ),
-    Scenario("outage", "the management API is unreachable for 4 min", Exit.DONE, _upgrade_workers(roll_faults.outage)),
-    Scenario("second-commit", "a newer commit arrives mid-run: watch mode follows it", Exit.DONE, _second_commit),
     Scenario(
-        "scaled", "replicas change mid-run: watch mode fails, enforce mode follows", Exit.REFUSED, _commit_and_scale
+        name="second-failure",
+        summary="another worker dies while one is being replaced",
+        expected=Exit.REFUSED,
+        prepare=_upgrade_workers(roll_faults.second_failure),
     ),
-    _community_scenario("etcd-hook", "each machine is drained, then leaves etcd", Exit.DONE),
-    _community_scenario("quorum-hold", "a member stops during a drain", Exit.TIMED_OUT, community_faults.quorum_hold),
+    Scenario(
+        name="stuck",
+        summary="a new worker never boots: no progress for workersTimeout",
+        expected=Exit.TIMED_OUT,
+        prepare=_upgrade_workers(roll_faults.never_boots),
+    ),
+    Scenario(
+        name="stuck-drain",
+        summary="an old worker never drains: no progress for workersTimeout",
+        expected=Exit.TIMED_OUT,
+        prepare=_upgrade_workers(roll_faults.never_drains),
+    ),
+    Scenario(
+        name="refusal",
+        summary="maxSurge is 1: preflight fails and prints the pause commands",
+        expected=Exit.REFUSED,
+        prepare=_commit_with_surge,
+    ),
+    Scenario(
+        name="paused",
+        summary="the MachineDeployment is paused: preflight fails",
+        expected=Exit.REFUSED,
+        prepare=_commit_and_pause,
+    ),
+    Scenario(
+        name="brake",
+        summary="an operator pauses the rollout and resumes it",
+        expected=Exit.DONE,
+        prepare=_pause_and_resume,
+    ),
+    Scenario(
+        name="blind",
+        summary="the workload API is unreachable for 7 min: G4 waits",
+        expected=Exit.DONE,
+        prepare=_upgrade_workers(roll_faults.workload_outage),
+    ),
+    Scenario(
+        name="outage",
+        summary="the management API is unreachable for 4 min",
+        expected=Exit.DONE,
+        prepare=_upgrade_workers(roll_faults.outage),
+    ),
+    Scenario(
+        name="second-commit",
+        summary="a newer commit arrives mid-run: watch mode follows it",
+        expected=Exit.DONE,
+        prepare=_commit_twice,
+    ),
+    Scenario(
+        name="scaled",
+        summary="replicas change mid-run: watch mode fails, enforce mode follows",
+        expected=Exit.REFUSED,
+        prepare=_commit_and_scale,
+    ),
+    _community_scenario(name="etcd-hook", summary="each machine is drained, then leaves etcd", expected=Exit.DONE),
     _community_scenario(
-        "unserved-hook", "the provider stops in a drain", Exit.TIMED_OUT, community_faults.unserved_hook
+        name="quorum-hold",
+        summary="a member stops during a drain",
+        expected=Exit.TIMED_OUT,
+        inject=community_faults.quorum_hold,
     ),
-    _community_scenario("all-in-place", "3 updates at once in watch mode", Exit.REFUSED, community_faults.in_place),
+    _community_scenario(
+        name="unserved-hook",
+        summary="the provider stops in a drain",
+        expected=Exit.TIMED_OUT,
+        inject=community_faults.unserved_hook,
+    ),
+    _community_scenario(
+        name="all-in-place",
+        summary="3 updates at once in watch mode",
+        expected=Exit.REFUSED,
+        inject=community_faults.in_place,
+    ),
 )
 
 SCENARIOS = {scenario.name: scenario for scenario in ALL}

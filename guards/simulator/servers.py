@@ -13,7 +13,7 @@ class Servers:
         self._count = 0
         self._free: dict[str, list[str]] = {}
         self._waiting: dict[str, list[MachineRecord]] = {}
-        self._names: dict[str, str] = {}
+        self._hostname_by_address: dict[str, str] = {}
         self.named = False
         """True if a reused server keeps its hostname and gets a new address. By default it keeps only its address."""
 
@@ -29,7 +29,7 @@ class Servers:
             machine.server = ""
             if self.named:
                 address = self.new()
-                self._names[address] = machine.hostname
+                self._hostname_by_address[address] = machine.hostname
             self._mark_free(machine.pool.name, address)
 
     def add(self, pool: str) -> None:
@@ -54,5 +54,5 @@ class Servers:
             machine = waiting.pop(0)
             if machine.deleted is None:
                 machine.server = machine.address = free.pop(0)
-                machine.hostname = self._names.pop(machine.server, machine.hostname)
+                machine.hostname = self._hostname_by_address.pop(machine.server, machine.hostname)
                 self._power_on(machine)

@@ -3,28 +3,16 @@
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
 from typing import Any, TypeVar
 
-from guards.kube.access import (
-    CONTROL_PLANE,
-    EVENT,
-    INFRASTRUCTURE,
-    READ,
-    RUN_RULES,
-    Kind,
-    Rule,
-    cluster_rules,
-    pluralized,
-    rules_for,
-)
+from guards.kube.access import RUN_RULES, Kind, Rule, pluralized
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
-from guards.shared.naming import attention_lease_name, lease_name, permit_name
 from guards.shared.values import Boot
 from guards.simulator import deletion, gaps, permits, stored, wire_community
 from guards.simulator.records import MachineRecord, Record
 from guards.simulator.render import render
+from guards.simulator.roles import cluster_namespace_rules
 from guards.simulator.state import COMMUNITY, KUBEADM
 from guards.simulator.stored import Stored, render_stored
 from guards.simulator.volume import Volume
@@ -34,7 +22,6 @@ from guards.simulator.world import World
 T = TypeVar("T")
 
 RUN_NAMESPACE = "argo"
-INFRASTRUCTURE_MACHINES = ((INFRASTRUCTURE, "metalmachines"),)
 OTHER_VERSIONS = {
     "Workflow": ("argoproj.io", "v1alpha1"),
     "Lease": ("coordination.k8s.io", "v1"),
@@ -46,7 +33,6 @@ CAPI_KINDS = frozenset(("Cluster", "Machine", "MachineSet", "MachineDeployment",
 TALOS_KINDS = frozenset(("TalosControlPlane", "TalosConfig", "TalosConfigTemplate"))
 KUBEADM_KINDS = frozenset(("KubeadmControlPlane", "KubeadmConfig", "KubeadmConfigTemplate"))
 METAL_KINDS = frozenset(("MetalMachine", "MetalMachineTemplate"))
-KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
 
 
 class Simulation(World):
@@ -82,7 +68,8 @@ class Simulation(World):
         """The seconds by which each wait ends late. A step then sees several changes in one poll."""
         self.volume: Volume | None = None
         self._watched: dict[str, Kind] = {}
-        self._wire: dict[str, tuple[int, Object]] = {}
+        self._render_cache: dict[str, tuple[int, Object]] = {}
+
         super().__init__(**world)
         self.exported_for = self.provider
         """The `controlPlaneProvider` setting for which the simulated RBAC Role was generated."""
@@ -105,9 +92,9 @@ class Simulation(World):
             self.advance(self.lag)
         if not self.reachable:
             return frozenset()
-        woken = frozenset(kind for name, kind in self._watched.items() if name in self.changed)
+        changed_kinds = frozenset(kind for name, kind in self._watched.items() if name in self.changed)
         self.changed.clear()
-        return woken
+        return changed_kinds
 
     def resync(self) -> None:
         """Mark every watched kind as changed, because a reconnected watch may have missed events."""
@@ -116,7 +103,7 @@ class Simulation(World):
     def serve(self, api: str) -> None:
         """Switch the version at which Cluster API's own kinds are served (v1beta2 or v1beta1)."""
         self.api = api
-        self._wire.clear()
+        self._render_cache.clear()
         self.resync()
 
     def upgrade_provider(self) -> None:
@@ -128,66 +115,70 @@ class Simulation(World):
     # ManagementCluster
 
     def served_version(self, kind: Kind) -> str:
-        self._reach()
-        return self._served(kind)
+        self._require_reachable()
+        return self._negotiate_version(kind)
 
     def discovered(self, group: str, name: str) -> Kind:
-        self._reach()
-        served, version = api_version(name, self.api).split("/")
-        if name not in self._provider_kinds or group != served:
+        self._require_reachable()
+        served_group, version = api_version(name, self.api).split("/")
+        if name not in self._provider_kinds or group != served_group:
             raise NotServed(f"{name}: {group} is served without this kind")
         return Kind(name, group, pluralized(name), (version,))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        version = self._enter("get", kind, namespace, name)
-        return self._object_at(self._existing(kind, namespace, name), version)
+        version = self._admit_request("get", kind, namespace, name)
+        return self._render_at_version(self._get_record(kind, namespace, name), version)
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
-        version = self._enter("list", kind, namespace)
-        records = [record for record in self.all(kind.name) if _is_selected(record.labels, labels)]
+        version = self._admit_request("list", kind, namespace)
+        records = [record for record in self.all(kind.name) if _matches_selector(record.labels, labels)]
         records.sort(key=lambda record: record.name)
-        return [read(self._object_at(record, version)) for record in records]
+        return [read(self._render_at_version(record, version)) for record in records]
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
-        self._call()
-        return self._permitted(verb, group, resource, namespace, name)
+        self._count_request()
+        return self._is_permitted(verb, group, resource, namespace, name)
 
     def went_back(self) -> str:
         return self.restored
 
     def create(self, kind: Kind, namespace: str, body: Object) -> Object:
-        version = self._enter("create", kind, namespace)
-        return self._object(stored.create(self, kind, version, namespace, body))
+        version = self._admit_request("create", kind, namespace)
+        return self._render(stored.create(self, kind, version, namespace, body))
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:
         name = body.get("metadata", {}).get("name")
-        version = self._enter("update", kind, namespace, name or "")
+        version = self._admit_request("update", kind, namespace, name or "")
         name = stored.check_name(kind, name)
-        record = self._existing(kind, namespace, name)
+        record = self._get_record(kind, namespace, name)
         assert isinstance(record, Stored), f"guards.kube.access lets nobody update a {kind}"
-        return self._object(stored.update(self, kind, version, record, body))
+        return self._render(stored.update(self, kind, version, record, body))
 
     def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
         name = body.get("metadata", {}).get("name")
-        self._enter("update", replace(kind, plural=f"{kind.plural}/status"), namespace, name or "")
-        record = self._existing(kind, namespace, stored.check_name(kind, name))
+        self._admit_request("update", replace(kind, plural=f"{kind.plural}/status"), namespace, name or "")
+        record = self._get_record(kind, namespace, stored.check_name(kind, name))
         assert isinstance(record, Stored), f"guards.kube.access lets nobody update the status of a {kind}"
-        return self._object(permits.update_status(self, record, body, dry_run=dry_run))
+        return self._render(permits.update_status(self, record, body, dry_run=dry_run))
 
     def delete(self, kind: Kind, namespace: str, name: str, uid: str, resource_version: str) -> None:
-        self._enter("delete", kind, namespace, name)
-        record = self._existing(kind, namespace, name)
+        self._admit_request("delete", kind, namespace, name)
+        record = self._get_record(kind, namespace, name)
         assert isinstance(record, MachineRecord), f"guards.kube.access lets nobody delete a {kind}"
-        for field, wanted, seen in (("UID", uid, record.uid), ("ResourceVersion", resource_version, record.version)):
-            if wanted != str(seen):
-                raise Conflict(f"{kind} {name}: {field} in precondition: {wanted}, {field} in object meta: {seen}")
+
+        preconditions = (("UID", uid, record.uid), ("ResourceVersion", resource_version, record.version))
+        for field, expected, actual in preconditions:
+            if expected != str(actual):
+                mismatch = f"{field} in precondition: {expected}, {field} in object meta: {actual}"
+                raise Conflict(f"{kind} {name}: {mismatch}")
+
         self.deletes_by_api.append(uid)
         self.etcd.take(record)
         deletion.delete(self, record)
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
         for kind in kinds:
-            self._enter("watch", kind, namespace)
+            self._admit_request("watch", kind, namespace)
             self._watched[kind.name] = kind
 
     def objects(self) -> tuple[Object, ...]:
@@ -195,7 +186,7 @@ class Simulation(World):
         objects = []
         for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
             version = wire_community.VERSION if kind in self.at_v1beta1 else ""
-            objects += [self._object_at(record, version) for record in self.all(kind)]
+            objects += [self._render_at_version(record, version) for record in self.all(kind)]
         return tuple(objects)
 
     # Argo
@@ -208,7 +199,8 @@ class Simulation(World):
         record = self.find("Workflow", name)
         if not isinstance(record, Stored) or record.uid != uid:
             record = Stored(kind="Workflow", name=name, uid=uid, created=self.wall(), namespace=RUN_NAMESPACE, body={})
-        stored.store(self, record, {"metadata": {}, "spec": {}, "status": {"phase": phase, "nodes": dict(nodes or {})}})
+        status = {"phase": phase, "nodes": dict(nodes or {})}
+        stored.store(self, record, {"metadata": {}, "spec": {}, "status": status})
 
     def drop_workflow(self, name: str) -> None:
         """Delete a Workflow, as a user or its TTL would."""
@@ -218,48 +210,53 @@ class Simulation(World):
 
     # Request handling
 
-    def _enter(self, verb: str, kind: Kind, namespace: str, name: str = "") -> str:
+    def _admit_request(self, verb: str, kind: Kind, namespace: str, name: str = "") -> str:
         """Check the request's connectivity, API version and RBAC, and return the kind's served version."""
-        self._call()
-        version = self._served(kind)
-        if not self._permitted(verb, kind.group, kind.plural, namespace, name):
+        self._count_request()
+        version = self._negotiate_version(kind)
+        if not self._is_permitted(verb, kind.group, kind.plural, namespace, name):
             raise Forbidden(
                 f"{kind.resource} is forbidden: the caller cannot {verb} resource "
                 f'"{kind.plural}" in API group "{kind.group}" in the namespace "{namespace}"'
             )
         return version
 
-    def _existing(self, kind: Kind, namespace: str, name: str) -> Record:
+    def _get_record(self, kind: Kind, namespace: str, name: str) -> Record:
         record = self.find(kind.name, name)
-        home = record.namespace if isinstance(record, Stored) else self.namespace
-        if record is None or home != namespace:
+        record_namespace = record.namespace if isinstance(record, Stored) else self.namespace
+        if record is None or record_namespace != namespace:
             raise NotFound(f'{kind.resource} "{name}" not found in the namespace "{namespace}"')
         return record
 
-    def _call(self) -> None:
+    def _count_request(self) -> None:
         self.requests += 1
-        self._reach()
+        self._require_reachable()
 
-    def _reach(self) -> None:
+    def _require_reachable(self) -> None:
         if not self.reachable:
             raise Unreachable("the management API did not answer: connection refused")
 
-    def _served(self, kind: Kind) -> str:
+    def _negotiate_version(self, kind: Kind) -> str:
+        """Return the API version at which this kind is served.
+
+        Raise NotServed if the client accepts no such version.
+        """
         if kind.name in CAPI_KINDS | self._provider_kinds:
             group, version = api_version(kind.name, self.api).split("/")
         else:
             group, version = OTHER_VERSIONS.get(kind.name, ("", ""))
         if kind.name == "RolloutPermit" and not self.enforce:
-            version = ""
+            version = ""  # its CRD is installed only in enforce mode
         if kind.name in self.at_v1beta1:
             served = (version, wire_community.VERSION)
             version = next((wanted for wanted in kind.versions if wanted in served), version)
+
         if group != kind.group or version not in kind.versions:
             versions = ", ".join(kind.versions)
             raise NotServed(f"{kind.resource} is served at {version or 'no version'}; expected {versions}")
         return version
 
-    def _permitted(self, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
+    def _is_permitted(self, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
         if (verb, resource) in self.revoked:
             return False
         return any(rule.allows(verb, group, resource, name) for rule in self._rules(namespace))
@@ -268,42 +265,35 @@ class Simulation(World):
         """Return the rules of the Roles that `export` writes for this namespace."""
         rules: tuple[Rule, ...] = ()
         if namespace == self.namespace:
-            leases = tuple(lease_name(record.name) for record in self.all("Cluster"))
-            names: tuple[str, ...] = ()
-            if self.enforce:
-                leases += (attention_lease_name(self.cluster.name),)
-                names = (permit_name(self.cluster.name),)
-            role = partial(cluster_rules, INFRASTRUCTURE_MACHINES, leases, remediator=self.remediator, permits=names)
-            rules += role(providers=(KUBEADM_CONTROL_PLANE,)) if self.exported_for == KUBEADM else role()
-            if self.exported_for == COMMUNITY:
-                rules += rules_for((EVENT,), READ)
+            rules += cluster_namespace_rules(self, self.exported_for, remediator=self.remediator)
         if namespace == RUN_NAMESPACE:
             rules += RUN_RULES
         return rules
 
-    def _object_at(self, record: Record, version: str) -> Object:
-        item = self._object(record)
+    def _render_at_version(self, record: Record, version: str) -> Object:
+        """Render the record, and convert it if it is a Talos kind that was requested at v1beta1."""
+        item = self._render(record)
         if record.kind in TALOS_KINDS and version == wire_community.VERSION:
             return wire_community.at_v1beta1(record, item, self.namespace)
         return item
 
-    def _object(self, record: Record) -> Object:
+    def _render(self, record: Record) -> Object:
         """Convert the simulator's record to a Kubernetes API object.
 
         The conversion is cached for each resourceVersion. The caller gets shallow copies of metadata, spec and status.
         """
         if isinstance(record, Stored):
             return render_stored(record, "/".join(filter(None, OTHER_VERSIONS[record.kind])))
-        version, wire = self._wire.get(record.uid, (0, {}))
-        if version != record.version:
-            wire = render(record, self.api, self.namespace)
+        cached_version, rendered = self._render_cache.get(record.uid, (0, {}))
+        if cached_version != record.version:
+            rendered = render(record, self.api, self.namespace)
             if record.missing:
-                wire = gaps.cut(wire, record.missing, self.api)
-            self._wire[record.uid] = record.version, wire
-        return {key: dict(value) if isinstance(value, dict) else value for key, value in wire.items()}
+                rendered = gaps.cut(rendered, record.missing, self.api)
+            self._render_cache[record.uid] = record.version, rendered
+        return {key: dict(value) if isinstance(value, dict) else value for key, value in rendered.items()}
 
 
-def _is_selected(labels: Mapping[str, str], selector: str) -> bool:
+def _matches_selector(labels: Mapping[str, str], selector: str) -> bool:
     """Evaluate comma-separated terms of the forms `key`, `key=value` and `key!=value`."""
     for term in filter(None, selector.split(",")):
         key, equals, value = term.partition("=")

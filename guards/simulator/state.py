@@ -34,18 +34,21 @@ class State(ABC):
         self.seed = seed
         self.timings = timings
         self.namespace = namespace
-        self._paces = paces
+        self._timings_by_pool = paces
         self.engine = Engine(start)
         self.ahead = timedelta(0)
         """How far the clocks of the management cluster are ahead of true time."""
         self.plans: dict[str, Plan] = {}
+        """The durations that a test or a fault has set for individual machines, by Machine name."""
         self.changed: set[str] = set()
         """The kinds of objects that have changed since `Simulation.wait` last reported changes."""
+
         self.etcd = Etcd(self.uid, self.now)
         self.admission = Admission(lambda: self.engine.seconds, self.wall)
         self.provider = SIDEROLABS
         self.provider_down = False
         """True while the simulated sidero-community control-plane provider is stopped and does not reconcile."""
+
         self.broken: set[str] = set()
         """Names of existing or future Machines that a reboot does not fix."""
         self.virtual: dict[str, str] = {}
@@ -54,13 +57,14 @@ class State(ABC):
         """When each machine really rebooted, by Machine UID."""
         self.deletes_by_api: list[str] = []
         """UIDs of the Machines that were deleted through the API, once for every accepted request."""
+
         self.version = 1000
         """The highest resourceVersion of any object."""
         self.servers = Servers(self.power_on)
         self._records: dict[str, dict[str, Record]] = {}
         self._random = Random(f"{seed}/controllers")  # noqa: S311 - a rehearsal, not a secret
-        self._numbers: dict[str, int] = {}
-        self._poked: set[str] = set()
+        self._last_machine_numbers: dict[str, int] = {}
+        self._pending_reconciles: set[str] = set()
 
     @abstractmethod
     def power_on(self, machine: MachineRecord) -> None:
@@ -72,8 +76,8 @@ class State(ABC):
 
     def poke(self, pool: Pool) -> None:
         """Schedule a reconcile of the pool, because an object that its controller watches has changed."""
-        if pool.name not in self._poked:
-            self._poked.add(pool.name)
+        if pool.name not in self._pending_reconciles:
+            self._pending_reconciles.add(pool.name)
             self.engine.after(self._random.uniform(*self.timings.latency), lambda: self._reconcile(pool))
 
     def requeue(self, pool: Pool, seconds: float) -> None:
@@ -87,7 +91,7 @@ class State(ABC):
         self.engine.after(seconds, retry)
 
     def _reconcile(self, pool: Pool) -> None:
-        self._poked.discard(pool.name)
+        self._pending_reconciles.discard(pool.name)
         self.reconcile(pool)
 
     @property
@@ -113,6 +117,7 @@ class State(ABC):
         return str(uuid.UUID(bytes=digest[:16]))
 
     def record(self, kind: str, name: str, labels: dict[str, str]) -> Record:
+        """Return a new object with a deterministic UID. It is not stored until it is passed to `add`."""
         return Record(kind=kind, name=name, uid=self.uid(kind, name), created=self.wall(), labels=dict(labels))
 
     def next_name(self, pool: Pool) -> str:
@@ -120,8 +125,8 @@ class State(ABC):
 
         Real names end in five random characters, but numbers make a timeline easier to read.
         """
-        self._numbers[pool.name] = self._numbers.get(pool.name, 0) + 1
-        return f"{pool.name}-{self._numbers[pool.name]}"
+        self._last_machine_numbers[pool.name] = self._last_machine_numbers.get(pool.name, 0) + 1
+        return f"{pool.name}-{self._last_machine_numbers[pool.name]}"
 
     def usual_plan(self, machine: str) -> Plan:
         """Return how long each lifecycle step of a simulated machine takes by default. The machine need not exist yet.
@@ -129,7 +134,7 @@ class State(ABC):
         If its pool has its own timings, those are used.
         """
         pool_name = machine.rpartition("-")[0]
-        return plan_for(self._paces.get(pool_name, self.timings), self.seed, machine)
+        return plan_for(self._timings_by_pool.get(pool_name, self.timings), self.seed, machine)
 
     def add(self, record: Record) -> None:
         self._records.setdefault(record.kind, {})[record.name] = record
@@ -137,10 +142,10 @@ class State(ABC):
 
     def add_templates(self, pool: Pool) -> None:
         """Create the templates that the pool refers to, unless they exist."""
-        wanted = {"MetalMachineTemplate": pool.template.infrastructure}
+        names_by_kind = {"MetalMachineTemplate": pool.template.infrastructure}
         if pool.scope == "workers":
-            wanted[f"{pool.bootstrap}Template"] = pool.template.config
-        for kind, name in wanted.items():
+            names_by_kind[f"{pool.bootstrap}Template"] = pool.template.config
+        for kind, name in names_by_kind.items():
             if self.find(kind, name) is None:
                 self.add(self.record(kind, name, {}))
 

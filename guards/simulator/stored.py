@@ -27,6 +27,7 @@ _LEASE_FIELDS: dict[str, Callable[[Any], object]] = {
     "preferredHolder": lambda value: isinstance(value, str),
     "strategy": lambda value: isinstance(value, str),
 }
+"""A validator for each field of a Lease's spec."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -42,14 +43,16 @@ def admit(kind: Kind, version: str, namespace: str, body: Object) -> Object:
     metadata = body.get("metadata")
     if not isinstance(metadata, dict):
         raise Invalid(f"{kind}: metadata is {metadata!r}, expected an object")
+
     subject = f"{kind} {metadata.get('name', '')}"
     api_version = f"{kind.group}/{version}".removeprefix("/")
-    seen = (body.get("apiVersion"), body.get("kind"))
-    if seen != (api_version, kind.name):
-        raise Invalid(f"{subject}: apiVersion and kind are {seen}, expected {(api_version, kind.name)}")
+    actual_type = (body.get("apiVersion"), body.get("kind"))
+    if actual_type != (api_version, kind.name):
+        raise Invalid(f"{subject}: apiVersion and kind are {actual_type}, expected {(api_version, kind.name)}")
     if metadata.get("namespace", namespace) != namespace:
         raise Invalid(f"{subject}: the namespace of the object ({metadata['namespace']}) is not {namespace}")
-    _check_texts(subject, metadata)
+
+    _check_labels_and_annotations(subject, metadata)
     if kind.name == "Lease":
         _check_lease(subject, body)
     if kind.name == "Event" and body.get("regarding", {}).get("namespace") != namespace:
@@ -64,11 +67,12 @@ def check_name(kind: Kind, name: object) -> str:
     return name
 
 
-def _check_texts(subject: str, metadata: Object) -> None:
+def _check_labels_and_annotations(subject: str, metadata: Object) -> None:
     for field in ("labels", "annotations"):
         for key, value in metadata.get(field, {}).items():
             if not isinstance(value, str):
                 raise Invalid(f"{subject}: metadata.{field}[{key}] is {value!r}, expected a string")
+
     size = sum(len(key.encode()) + len(value.encode()) for key, value in metadata.get("annotations", {}).items())
     if size > _MAX_ANNOTATION_BYTES:
         raise Invalid(f"{subject}: metadata.annotations: must have at most {_MAX_ANNOTATION_BYTES} bytes")
@@ -110,6 +114,7 @@ def create(world: State, kind: Kind, version: str, namespace: str, body: Object)
     name = check_name(kind, metadata.get("name") or _generate_name(world, metadata))
     if world.find(kind.name, name) is not None:
         raise Conflict(f'{kind.plural} "{name}" already exists')
+
     record = Stored(
         kind=kind.name,
         name=name,
@@ -135,21 +140,24 @@ def update(world: State, kind: Kind, version: str, record: Stored, body: Object)
 def check_update(kind: Kind, version: str, record: Stored, body: Object) -> None:
     """Raise Invalid for a malformed update, and Conflict for a stale one."""
     metadata = admit(kind, version, record.namespace, body)
-    seen = metadata.get("resourceVersion")
-    if not isinstance(seen, str) or not seen:
-        raise Invalid(f"{kind} {record.name}: metadata.resourceVersion is {seen!r}: must be specified for an update")
+    sent_version = metadata.get("resourceVersion")
+    if not isinstance(sent_version, str) or not sent_version:
+        raise Invalid(
+            f"{kind} {record.name}: metadata.resourceVersion is {sent_version!r}: must be specified for an update"
+        )
+
     uid = metadata.get("uid", record.uid)
     if uid != record.uid:
         raise Conflict(f"{kind} {record.name}: UID in precondition: {uid}, UID in object meta: {record.uid}")
-    if seen != str(record.version):
-        raise Conflict(f"{kind} {record.name}: the object has been modified ({seen} is not {record.version})")
+    if sent_version != str(record.version):
+        raise Conflict(f"{kind} {record.name}: the object has been modified ({sent_version} is not {record.version})")
 
 
 def store(world: State, record: Stored, body: Object) -> Stored:
     """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
-    written = content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
-    if not world.exists(record) or written != (record.body, record.labels, record.annotations):
-        record.body, record.labels, record.annotations = written
+    new_fields = content(body), dict(metadata.get("labels", {})), dict(metadata.get("annotations", {}))
+    if not world.exists(record) or new_fields != (record.body, record.labels, record.annotations):
+        record.body, record.labels, record.annotations = new_fields
         world.add(record)
     return record

@@ -51,6 +51,7 @@ class SimulatedTalos:
         return Credential(self.roles, self.not_after)
 
     def ask(self, targets: Iterable[Target]) -> Round:
+        """Return each target's Talos status and, for a control-plane machine, its view of etcd."""
         answers: dict[str, Answer | Unanswered] = {}
         etcd_views = {}
         for target in targets:
@@ -58,17 +59,18 @@ class SimulatedTalos:
             if isinstance(responder, Unanswered):
                 answers[target.uid] = responder
             else:
-                answers[target.uid] = self._answer(address, responder)
+                answers[target.uid] = self._build_answer(address, responder)
             if target.control_plane:
-                etcd_views[target.uid] = self._etcd(address, responder)
+                etcd_views[target.uid] = self._etcd_view(address, responder)
         return Round(begun_at=self._world.now(), machines=answers, etcd=etcd_views)
 
     def connect(self, machine: Answer) -> "SimulatedChannel":
+        """Open a channel to a machine that has answered. Raise NotConnected if it has rebooted or changed since."""
         address = machine.address
-        responder = self._usable(address)
+        responder = self._responder_at(address)
         if isinstance(responder, Unanswered):
             raise NotConnected(responder.text)
-        answer = self._answer(address, responder)
+        answer = self._build_answer(address, responder)
         if (answer.hostname, answer.boot_time) != (machine.hostname, machine.boot_time):
             raise NotConnected(f"{address}: {answer.hostname} answers here now, expected {machine.hostname}")
         return SimulatedChannel(self, address, responder)
@@ -84,8 +86,9 @@ class SimulatedTalos:
                 raise Unproven(f"{address}: no answer to Reboot: connection reset")
             case RebootFault.IGNORED:
                 return
-        if _stage(machine) not in REBOOTABLE:
+        if _talos_stage(machine) not in REBOOTABLE:
             return
+
         self._world.etcd.take(machine)
         lifecycle.reboot(self._world, machine)
         if machine.apid.reboot is RebootFault.LOST_AFTER:
@@ -98,20 +101,24 @@ class SimulatedTalos:
         address = ""
         failure = _no_answer("", NoAnswer.NOT_ASKED, "there is no address to ask")
         for address in target.addresses:
-            responder = self._usable(address)
+            responder = self._responder_at(address)
             if not isinstance(responder, Unanswered):
                 return address, responder
             failure = responder
         return address, failure
 
-    def _usable(self, address: str) -> MachineRecord | Unanswered:
+    def _responder_at(self, address: str) -> MachineRecord | Unanswered:
         """Return the machine that responds at this address, or the reason why none does."""
         try:
             self.credential()
         except TalosError as error:
             return _no_answer(address, NoAnswer.NOT_ASKED, str(error))
-        machine = self._at(address)
-        if machine is None or machine.away or (machine.booted_at is not None and not machine.powered):
+
+        machine = self._machine_at(address)
+        if machine is None:
+            return _no_answer(address, NoAnswer.UNREACHABLE)
+        has_lost_power = machine.booted_at is not None and not machine.powered
+        if machine.away or has_lost_power:
             return _no_answer(address, NoAnswer.UNREACHABLE)
         if machine.apid.silence is not None:
             return _no_answer(address, machine.apid.silence)
@@ -119,7 +126,7 @@ class SimulatedTalos:
             return _no_answer(address, NoAnswer.UNREACHABLE if machine.deleted else NoAnswer.UNKNOWN_AUTHORITY)
         return machine
 
-    def _at(self, address: str) -> MachineRecord | None:
+    def _machine_at(self, address: str) -> MachineRecord | None:
         """Return the machine that currently has this address, or None."""
         holder = self._world.virtual.get(address)
         for machine in self._world.machines():
@@ -127,7 +134,7 @@ class SimulatedTalos:
                 return machine
         return None
 
-    def _answer(self, address: str, machine: MachineRecord) -> Answer:
+    def _build_answer(self, address: str, machine: MachineRecord) -> Answer:
         assert machine.booted_at is not None
         return Answer(
             address=address,
@@ -135,11 +142,12 @@ class SimulatedTalos:
             version=TALOS,
             boot_time=int((machine.booted_at + machine.apid.clock).timestamp()),
             up_for=self._world.now() - machine.booted_at,
-            stage=_stage(machine),
+            stage=_talos_stage(machine),
             ready=machine.booted and machine.node is not None and machine.node.status == "True",
         )
 
-    def _etcd(self, address: str, machine: MachineRecord | Unanswered) -> EtcdView | Unanswered:
+    def _etcd_view(self, address: str, machine: MachineRecord | Unanswered) -> EtcdView | Unanswered:
+        """Return the etcd cluster as this machine's member reports it, or why the member does not answer."""
         if isinstance(machine, Unanswered):
             return machine
         etcd = self._world.etcd
@@ -173,6 +181,7 @@ class SimulatedChannel:
 
 
 def _member_list(members: list[EtcdMember], unlisted: str) -> tuple[Member, ...]:
+    """Return the members in the order of their IDs, without the member of the Machine named `unlisted`."""
     listed = []
     for member in sorted(members, key=lambda member: member.id):
         if member.machine.name != unlisted:
@@ -181,11 +190,10 @@ def _member_list(members: list[EtcdMember], unlisted: str) -> tuple[Member, ...]
     return tuple(listed)
 
 
-def _stage(machine: MachineRecord) -> str:
+def _talos_stage(machine: MachineRecord) -> str:
     return machine.apid.stage or ("running" if machine.booted else "booting")
 
 
-def _no_answer(address: str, why: NoAnswer, seen: str = "") -> Unanswered:
-    return Unanswered(
-        why, f"{address}: {seen or _ERROR_TEXTS[why]}, expected an answer of its Talos API".removeprefix(": ")
-    )
+def _no_answer(address: str, why: NoAnswer, detail: str = "") -> Unanswered:
+    message = f"{address}: {detail or _ERROR_TEXTS[why]}, expected an answer of its Talos API"
+    return Unanswered(why, message.removeprefix(": "))  # the address may be empty

@@ -50,6 +50,7 @@ class Timings:
         factors = dict.fromkeys(STARTING, start_factor)
         factors |= dict.fromkeys(("ready", "settle"), min(start_factor, 1))
         factors |= dict.fromkeys(DELETING, self._factor(DELETING, deleting))
+
         ranges = {}
         for step, factor in factors.items():
             shortest, longest = getattr(self, step)

@@ -22,6 +22,7 @@ def start_update(world: State, machine: MachineRecord, template: Template) -> No
     machine.kubelet = machine.kubelet or machine.template.version
     machine.template = template
     machine.generation += 1
+
     for record in (machine, machine.config, machine.infrastructure):
         world.touch(record)
     world.poke(machine.pool)
@@ -31,18 +32,20 @@ def start_update(world: State, machine: MachineRecord, template: Template) -> No
 def _report_update(world: State, machine: MachineRecord) -> None:
     machine.updating = "InPlaceUpdating"
     observe(world, machine)
-    world.engine.after(APPLY, lambda: _apply(world, machine))
+    world.engine.after(APPLY, lambda: _finish_update(world, machine))
 
 
-def _apply(world: State, machine: MachineRecord) -> None:
+def _finish_update(world: State, machine: MachineRecord) -> None:
+    """Mark the update as done and schedule the reboot. Retry later if the Machine is paused or the update fails."""
     if machine.deleted:
         return
     if world.is_paused(machine) or machine.update_fails:
         if machine.update_fails:
             machine.updating = "InPlaceUpdateFailed"
         observe(world, machine)
-        world.engine.after(RETRY, lambda: _apply(world, machine))
+        world.engine.after(RETRY, lambda: _finish_update(world, machine))
         return
+
     del machine.annotations[UPDATE_IN_PROGRESS], machine.annotations[PENDING_HOOKS]
     machine.updating = machine.kubelet = ""
     observe(world, machine)

@@ -18,25 +18,26 @@ class Volume:
         self._world = world
         self._pool = pool
         self._rebuild_seconds = rebuild_seconds
-        self._complete = world.machines(pool)
-        self._known = {machine.name for machine in self._complete}
-        self.wanted = self.fewest = len(self._complete)
+        self._copy_holders = world.machines(pool)
+        self._known_machines = {machine.name for machine in self._copy_holders}
+        self.wanted = self.fewest = len(self._copy_holders)
         world.each_event.append(self._track_copies)
 
     @property
     def degradation(self) -> str:
         """What a health check reports while a copy is missing. Empty if none is."""
-        copies = len(self._complete)
+        copies = len(self._copy_holders)
         return f"{copies} of {self.wanted} copies are complete" if copies < self.wanted else ""
 
     def _track_copies(self) -> None:
-        self._complete = [machine for machine in self._complete if machine.deleted is None]
-        self.fewest = min(self.fewest, len(self._complete))
+        """Drop the copies of deleted machines, and start a rebuild on each new machine that is in service."""
+        self._copy_holders = [machine for machine in self._copy_holders if machine.deleted is None]
+        self.fewest = min(self.fewest, len(self._copy_holders))
         for machine in self._world.machines(self._pool):
-            if machine.serving and machine.name not in self._known:
-                self._known.add(machine.name)
+            if machine.serving and machine.name not in self._known_machines:
+                self._known_machines.add(machine.name)
                 self._world.engine.after(self._rebuild_seconds, partial(self._finish_rebuild, machine))
 
     def _finish_rebuild(self, machine: MachineRecord) -> None:
-        if self._complete:
-            self._complete.append(machine)
+        if self._copy_holders:
+            self._copy_holders.append(machine)

@@ -72,7 +72,7 @@ def _metadata(record: Record, capi: str, namespace: str) -> Object:
     if record.annotations:
         metadata["annotations"] = dict(record.annotations)
     if record.owner is not None:
-        metadata["ownerReferences"] = [_owner(record.owner, capi)]
+        metadata["ownerReferences"] = [_owner_reference(record.owner, capi)]
     if isinstance(record, Pool) and record.changed:
         metadata["managedFields"] = [{"manager": "git", "time": instant(record.changed), "fieldsV1": {"f:spec": {}}}]
     if record.kind in FINALIZERS:
@@ -83,7 +83,7 @@ def _metadata(record: Record, capi: str, namespace: str) -> Object:
     return metadata
 
 
-def _owner(owner: Record, capi: str) -> Object:
+def _owner_reference(owner: Record, capi: str) -> Object:
     return {
         "apiVersion": api_version(owner.kind, capi),
         "kind": owner.kind,

@@ -12,40 +12,43 @@ _UNCHANGED_STATUS_FIELDS = ("replicas", "readyReplicas", "version", "bootstrappe
 def at_v1beta1(record: Record, older: Object, namespace: str) -> Object:
     """Convert a TalosControlPlane or TalosConfig from v1alpha3 to v1beta1. `older` is the v1alpha3 object."""
     group = older["apiVersion"].partition("/")[0]
-    item: Object = deepcopy(older) | {"apiVersion": f"{group}/{VERSION}"}
+    converted: Object = deepcopy(older) | {"apiVersion": f"{group}/{VERSION}"}
+
     if isinstance(record, Pool):
-        spec = item["spec"]
+        spec = converted["spec"]
         template = spec.pop("infrastructureTemplate")
         infrastructure = reference(template["kind"], template["name"], "v1beta2", namespace)
         spec["machineTemplate"] = {"spec": {"infrastructureRef": infrastructure}}
         spec["controlPlaneConfig"]["controlplane"] |= _image_factory(record.template)
-        if "status" in item:
-            item["status"] = _control_plane_status(record, item["status"])
+        if "status" in converted:
+            converted["status"] = _control_plane_status(record, converted["status"])
     elif isinstance(record.owner, MachineRecord):
-        item["spec"] |= _image_factory(record.owner.template)
-        item["status"]["initialization"] = {"dataSecretCreated": item["status"].pop("ready")}
-    return item
+        converted["spec"] |= _image_factory(record.owner.template)
+        converted["status"]["initialization"] = {"dataSecretCreated": converted["status"].pop("ready")}
+    return converted
 
 
 def _image_factory(template: Template) -> Object:
     return {"imageFactory": {"extensions": [template.extension]}} if template.extension else {}
 
 
-def _control_plane_status(record: Pool, older: Object) -> Object:
+def _control_plane_status(record: Pool, old_status: Object) -> Object:
+    """Convert a TalosControlPlane's v1alpha3 status to v1beta1, which uses metav1.Condition and adds Resized."""
     by_type = {}
-    for condition in older["conditions"]:
+    for condition in old_status["conditions"]:
         type_ = condition["type"].removesuffix("Condition")
         reason = condition.get("reason", condition["type"])  # a metav1.Condition must have one
         by_type[type_] = Condition(condition["status"], reason, condition.get("message", ""), record.created)
     by_type["Resized"] = _resized_condition(record)
 
-    status = {key: older[key] for key in _UNCHANGED_STATUS_FIELDS}
+    status = {key: old_status[key] for key in _UNCHANGED_STATUS_FIELDS}
     status["initialization"] = {"controlPlaneInitialized": True}
     status["conditions"] = conditions(by_type, record.observed)
     return status
 
 
 def _resized_condition(record: Pool) -> Condition:
+    """Return the Resized condition, which is False while the provider's last reconcile left a scaling message."""
     message = str(record.status.get("resized", ""))
     if not message:
         return Condition("True", "Resized", "", record.created)

@@ -11,38 +11,47 @@ def control_plane(record: Pool, capi: str, namespace: str) -> Object:
     strategy: Object = {"type": record.strategy}
     if record.max_surge is not None:
         strategy["rollingUpdate"] = {"maxSurge": record.max_surge}
-    machine = {"infrastructureRef": reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)}
+    machine_spec = {
+        "infrastructureRef": reference("MetalMachineTemplate", record.template.infrastructure, capi, namespace)
+    }
+
     spec: Object = {
         "replicas": record.replicas,
         "version": record.template.version,
         "kubeadmConfigSpec": _config_spec(record.template.config),
     }
     if capi == "v1beta2":
-        spec |= {"rollout": {"strategy": strategy}, "machineTemplate": {"spec": machine}}
+        spec |= {"rollout": {"strategy": strategy}, "machineTemplate": {"spec": machine_spec}}
     else:
-        spec |= {"rolloutStrategy": strategy, "machineTemplate": machine}
+        spec |= {"rolloutStrategy": strategy, "machineTemplate": machine_spec}
     return envelope(record, capi, namespace, spec, _status(record, capi))
 
 
 def _status(record: Pool, capi: str) -> Object:
-    facts = record.status
+    """Return the KubeadmControlPlane's status. Each condition keeps the generation for which it was written."""
+    counters = record.status
     v1beta2: Object = {
-        "readyReplicas": facts["ready"],
-        "availableReplicas": facts["available"],
-        "upToDateReplicas": facts["upToDate"],
+        "readyReplicas": counters["ready"],
+        "availableReplicas": counters["available"],
+        "upToDateReplicas": counters["upToDate"],
         "conditions": [
             condition | {"observedGeneration": record.condition_generations[condition["type"]]}
             for condition in conditions(record.conditions, record.observed)
         ],
     }
-    status: Object = {"replicas": facts["replicas"], "version": facts["version"], "observedGeneration": record.observed}
+    status: Object = {
+        "replicas": counters["replicas"],
+        "version": counters["version"],
+        "observedGeneration": record.observed,
+    }
     if capi == "v1beta2":
         return status | v1beta2 | {"initialization": {"controlPlaneInitialized": True}}
+
     v1beta1 = {
         "initialized": True,
         "ready": True,
-        "readyReplicas": facts["ready"],
-        "updatedReplicas": facts["upToDate"],
+        "readyReplicas": counters["ready"],
+        "updatedReplicas": counters["upToDate"],
     }
     return status | v1beta1 | {"v1beta2": v1beta2}
 

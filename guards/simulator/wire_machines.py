@@ -56,25 +56,27 @@ def _machine_spec(record: MachineRecord, capi: str, namespace: str) -> Object:
 
 
 def _machine_status(record: MachineRecord, capi: str) -> Object:
+    """Return the Machine's status, which is empty until the Machine controller has first written conditions."""
     if not record.conditions:
         return {}
     new_conditions = conditions(record.conditions, record.observed)
     status: Object = {"observedGeneration": record.observed, "phase": _phase(record)}
     if status["phase"] == "Running" and record.node_seen_at:
         status["lastUpdated"] = instant(record.node_seen_at)
+
     if capi == "v1beta2":
         status["initialization"] = {
             "bootstrapDataSecretCreated": record.bootstrap_ready,
             "infrastructureProvisioned": record.infrastructure_ready,
         }
         status["conditions"] = new_conditions
-        status["deprecated"] = {"v1beta1": {"conditions": _old_conditions(record)}}
+        status["deprecated"] = {"v1beta1": {"conditions": _v1beta1_conditions(record)}}
     else:
         status["bootstrapReady"] = record.bootstrap_ready
         status["infrastructureReady"] = record.infrastructure_ready
-        status["conditions"] = _old_conditions(record)
+        status["conditions"] = _v1beta1_conditions(record)
         status["v1beta2"] = {"conditions": new_conditions}
-    return status | _node_status(record, capi) | _addresses(record) | _deletion(record)
+    return status | _node_status(record, capi) | _addresses(record) | _deletion_status(record)
 
 
 def _phase(record: MachineRecord) -> str:
@@ -87,7 +89,7 @@ def _phase(record: MachineRecord) -> str:
     return "Provisioning" if record.bootstrap_ready else "Pending"
 
 
-def _old_conditions(record: MachineRecord) -> list[Object]:
+def _v1beta1_conditions(record: MachineRecord) -> list[Object]:
     """Return a Machine's v1beta1 conditions.
 
     In v1beta1, the Ready condition stays True when the Node fails or the Machine is deleting, so parsers must not rely
@@ -109,11 +111,13 @@ def _old_conditions(record: MachineRecord) -> list[Object]:
 
 
 def _node_status(record: MachineRecord, capi: str) -> Object:
+    """Return `nodeRef` and `nodeInfo`, once Cluster API has seen the Node."""
     if not record.node_seen or record.node is None:
         return {}
     node_ref: Object = {"name": record.node_seen}
     if capi != "v1beta2":
         node_ref |= {"apiVersion": "v1", "kind": "Node", "uid": record.node.boot_id}
+
     is_talos = record.config.kind == "TalosConfig"
     return {
         "nodeRef": node_ref,
@@ -142,7 +146,7 @@ def _addresses(record: MachineRecord) -> Object:
     return {"addresses": addresses}
 
 
-def _deletion(record: MachineRecord) -> Object:
+def _deletion_status(record: MachineRecord) -> Object:
     stages = {"nodeDrainStartTime": record.drain_started, "waitForPreTerminateHookStartTime": record.hooks_started}
     started = {name: instant(at) for name, at in stages.items() if at}
     return {"deletion": started} if started else {}

@@ -23,6 +23,7 @@ def cluster(record: ClusterRecord, capi: str, namespace: str) -> Object:
     }
     if record.paused:
         spec["paused"] = True
+
     status: Object = {"observedGeneration": record.observed, "phase": "Provisioned"}
     if capi == "v1beta2":
         status["initialization"] = {"infrastructureProvisioned": True, "controlPlaneInitialized": True}
@@ -54,26 +55,28 @@ def control_plane(record: Pool, capi: str, namespace: str) -> Object:
 
 
 def _control_plane_status(record: Pool) -> Object:
-    facts = record.status
+    """Return the TalosControlPlane's v1alpha3 status, which is empty before the first reconcile."""
+    recorded = record.status
     since = record.created
-    if not facts:
+    if not recorded:
         return {}
+
     old_conditions = [
         old_condition("Available", "True", since),
-        old_condition("EtcdClusterHealthyCondition", str(facts["etcd"]), since, "EtcdClusterUnhealthy"),
+        old_condition("EtcdClusterHealthyCondition", str(recorded["etcd"]), since, "EtcdClusterUnhealthy"),
         old_condition("MachinesCreated", "True", since),
     ]
-    if "rolling" in facts:
+    if "rolling" in recorded:
         old_conditions.append(
-            old_condition("MachinesSpecUpToDate", str(not facts["rolling"]), since, "RollingUpdateInProgress")
+            old_condition("MachinesSpecUpToDate", str(not recorded["rolling"]), since, "RollingUpdateInProgress")
         )
     return {
-        "replicas": facts["replicas"],
-        "readyReplicas": facts["ready"],
-        "unavailableReplicas": facts["unavailable"],
-        "version": facts["version"],
+        "replicas": recorded["replicas"],
+        "readyReplicas": recorded["ready"],
+        "unavailableReplicas": recorded["unavailable"],
+        "version": recorded["version"],
         "initialized": True,
-        "ready": facts["ready"] != 0,
+        "ready": recorded["ready"] != 0,
         "bootstrapped": True,
         "observedGeneration": record.observed,
         "conditions": old_conditions,
@@ -81,24 +84,27 @@ def _control_plane_status(record: Pool) -> Object:
 
 
 def deployment(record: Pool, capi: str, namespace: str) -> Object:
-    rolling = {"maxSurge": record.max_surge, "maxUnavailable": record.max_unavailable}
+    """Render a MachineDeployment. The two API versions keep the strategy and the drain timeout in different fields."""
+    limits = {"maxSurge": record.max_surge, "maxUnavailable": record.max_unavailable}
     strategy: Object = {"type": record.strategy}
     if record.strategy == "RollingUpdate":
-        strategy["rollingUpdate"] = {key: value for key, value in rolling.items() if value is not None}
+        strategy["rollingUpdate"] = {key: value for key, value in limits.items() if value is not None}
+
     spec = _shared_spec(record.name, record.replicas, record, capi, namespace)
-    machine = spec["template"]["spec"]
+    machine_spec = spec["template"]["spec"]
     if capi == "v1beta2":
         spec["rollout"] = {"strategy": strategy}
     else:
         spec["strategy"] = strategy
     if record.deletion_order and capi != "v1beta2":
         strategy["rollingUpdate"]["deletePolicy"] = spec.pop("deletePolicy")
+
     if record.drain_timeout != math.inf:
-        limit = int(record.drain_timeout)
+        timeout_seconds = int(record.drain_timeout)
         if capi == "v1beta2":
-            machine["deletion"] = {"nodeDrainTimeoutSeconds": limit}
+            machine_spec["deletion"] = {"nodeDrainTimeoutSeconds": timeout_seconds}
         else:
-            machine["nodeDrainTimeout"] = f"{limit}s"
+            machine_spec["nodeDrainTimeout"] = f"{timeout_seconds}s"
     if record.paused:
         spec["paused"] = True
     return envelope(record, capi, namespace, spec, _replica_status(record, capi))
@@ -109,10 +115,10 @@ def machine_set(record: SetRecord, capi: str, namespace: str) -> Object:
     return envelope(record, capi, namespace, spec, _replica_status(record, capi))
 
 
-def _shared_spec(selector: str, replicas: int, record: Pool | SetRecord, capi: str, namespace: str) -> Object:
+def _shared_spec(deployment_name: str, replicas: int, record: Pool | SetRecord, capi: str, namespace: str) -> Object:
     """Return the part of the spec that a MachineDeployment shares with its MachineSets."""
     cluster_name = record.labels["cluster.x-k8s.io/cluster-name"]
-    labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": selector}
+    labels = {"cluster.x-k8s.io/cluster-name": cluster_name, "cluster.x-k8s.io/deployment-name": deployment_name}
     pool = record if isinstance(record, Pool) else record.deployment
     spec: Object = {
         "clusterName": cluster_name,
@@ -138,20 +144,27 @@ def _shared_spec(selector: str, replicas: int, record: Pool | SetRecord, capi: s
 
 def _replica_status(record: Pool | SetRecord, capi: str) -> Object:
     """Return the status of a MachineDeployment or MachineSet. Each API version nests the other one's fields."""
-    facts = record.status
-    if not facts:
+    recorded = record.status
+    if not recorded:
         return {}
-    replicas = facts["replicas"]
-    available = facts["available"]
-    v1beta2 = {"readyReplicas": facts["ready"], "availableReplicas": available, "upToDateReplicas": facts["upToDate"]}
+
+    replicas = recorded["replicas"]
+    available = recorded["available"]
+    v1beta2 = {
+        "readyReplicas": recorded["ready"],
+        "availableReplicas": available,
+        "upToDateReplicas": recorded["upToDate"],
+    }
     v1beta1: Object = {"readyReplicas": available, "availableReplicas": available}
-    if "updated" in facts:
-        v1beta1["updatedReplicas"] = facts["updated"]
+    if "updated" in recorded:
+        v1beta1["updatedReplicas"] = recorded["updated"]
+
     by_type = {}
-    if cause := facts.get("blocked"):
+    if cause := recorded.get("blocked"):
         message = f"Scaling up from {replicas} to {record.replicas} replicas is blocked because:\n* {cause}"
         by_type["ScalingUp"] = Condition("True", "ScalingUp", message, record.created)
     new_conditions = conditions(by_type, record.observed)
+
     status: Object = {"replicas": replicas, "observedGeneration": record.observed}
     if capi == "v1beta2":
         return status | v1beta2 | {"conditions": new_conditions, "deprecated": {"v1beta1": v1beta1}}

@@ -17,7 +17,7 @@ _POD_SPEC: Object = {"containers": [{"name": "driver", "image": "node-driver"}]}
 
 
 class Workloads:
-    """Answers the list requests of `preconditions.workloads`."""
+    """The workload cluster's API, as far as a run needs it to compare a new Node's pods with its predecessor's."""
 
     def __init__(self, world: State) -> None:
         self._world = world
@@ -32,21 +32,22 @@ class Workloads:
         """List by kind and field selector. All pods have the same namespace and labels, so those are ignored."""
         results = []
         for item in self._objects():
-            fields = (f"metadata.name={item['metadata']['name']}", f"spec.nodeName={item['spec'].get('nodeName')}")
-            if item["kind"] == kind.name and kind.field_selector in ("", *fields):
+            selectors = (f"metadata.name={item['metadata']['name']}", f"spec.nodeName={item['spec'].get('nodeName')}")
+            if item["kind"] == kind.name and kind.field_selector in ("", *selectors):
                 results.append(read(item))
         return results
 
     def _objects(self) -> Iterator[Object]:
-        yield _daemon_set()
+        yield _render_daemon_set()
         for machine in self._world.machines():
             if machine.node is None or machine.node.removed:
                 continue
-            yield _node(machine.node)
-            yield _pod(machine.node, crashes=self.crashes_on_new_nodes and machine not in self._old_machines)
+            yield _render_node(machine.node)
+            is_new = machine not in self._old_machines
+            yield _render_pod(machine.node, crashes=self.crashes_on_new_nodes and is_new)
 
 
-def _daemon_set() -> Object:
+def _render_daemon_set() -> Object:
     template = {"metadata": {"labels": _LABELS}, "spec": _POD_SPEC}
     return {
         "apiVersion": "apps/v1",
@@ -56,12 +57,12 @@ def _daemon_set() -> Object:
     }
 
 
-def _node(node: Node) -> Object:
+def _render_node(node: Node) -> Object:
     metadata = {"name": node.name, "labels": {"kubernetes.io/hostname": node.name}}
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}}
 
 
-def _pod(node: Node, *, crashes: bool) -> Object:
+def _render_pod(node: Node, *, crashes: bool) -> Object:
     owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": DAEMON_SET, "uid": DAEMON_SET, "controller": True}
     is_ready = node.status == "True" and not crashes
     state = {"waiting": {"reason": "CrashLoopBackOff"}} if crashes else {"running": {}}

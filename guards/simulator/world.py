@@ -58,9 +58,10 @@ class World(State):
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
         workers = {f"{cluster}-workers": 3} if workers is None else workers
+
         # The cluster is created in the past, and the simulation then advances to second 0.
-        founding = SPACING * (control_planes + sum(workers.values()))
-        self.engine.seconds = -max(HISTORY, founding + HISTORY / 2)
+        creation_seconds = SPACING * (control_planes + sum(workers.values()))
+        self.engine.seconds = -max(HISTORY, creation_seconds + HISTORY / 2)
         self.each_event: list[Action] = []
         """Callbacks that run after every simulated event.
 
@@ -69,9 +70,11 @@ class World(State):
         self._triggers: list[tuple[Callable[[], bool], Action]] = []
         self.enforce = enforce
         self.provider = provider
+
         self.cluster = create_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self.control_plane = create_control_plane(self, control_planes, version)
         create_workers(self, workers, version)
+
         if provider in HOOKS:
             add_hooks(self, self.machines(self.control_plane), HOOKS[provider])
             self.admission.gates_delete = True
@@ -80,6 +83,7 @@ class World(State):
             self.reconcile(self.control_plane)  # the events so far are older than the last machine
         if enforce:
             permits.install(self)
+
         self.advance(-self.engine.seconds)
         self.changed.clear()
 
@@ -144,11 +148,13 @@ class World(State):
         if spec.keys() & {"deletion_order", "min_ready"}:  # propagated in place
             for machine_set in sets_of(self, pool):
                 self.touch(machine_set)
+
         pool.generation += 1
         pool.changed = self.wall()
         self.touch(pool)
         self.poke(pool)
-        self.engine.after(self.timings.notice[1], self.look_again)
+        _, longest_notice = self.timings.notice
+        self.engine.after(longest_notice, self.look_again)
 
     def nudge(self, name: str) -> None:
         """Change an annotation on the pool, so that its controller reconciles without waiting for its back-off."""

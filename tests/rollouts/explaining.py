@@ -12,8 +12,8 @@ class WithAnOperator(Lab):
     def installed(self) -> dict[str, str]:
         return {"enforce": "true"}
 
-    def _permitted(self, *request: str) -> bool:
-        return self.by_person or super()._permitted(*request)
+    def _is_permitted(self, *request: str) -> bool:
+        return self.by_person or super()._is_permitted(*request)
 
     def explain(self, run: Run) -> str:
         self.find("Workflow", run.name).labels = run_metadata("homelab", "default", "all")["labels"]

@@ -43,8 +43,10 @@ def drill(  # noqa: PLR0913 - the flags of the command
     Raises:
         RunError: The drill could not be submitted or read, or the timeout expired (exit code 124).
     """
-    target = target_of(site, cluster, None, namespace)
+    target = target_of(site, cluster, parameters=None, namespace=namespace)
     limit = limit_of(timeout)
-    with public_errors(), closing(connector(kubeconfig, context, service)()) as backend:
-        name, rows = perform(backend, target, limit, lambda _: None)
+    with public_errors():
+        open_backend = connector(kubeconfig, context, service)
+        with closing(open_backend()) as backend:
+            name, rows = perform(backend, target, limit, lambda _message: None)
     return DrillResult(name, tuple(rows))

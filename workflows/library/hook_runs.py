@@ -27,8 +27,10 @@ from workflows.site.hook_levels import as_hook, in_order
 from workflows.site.model import as_site
 
 _INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([\w-]+) *\}\}")
-# A module that is None in sys.modules cannot be imported.
-_START = "import runpy, sys; sys.modules.update(dict.fromkeys({hidden})); runpy.run_path('script', run_name='__main__')"
+# Runs the file `script` with some packages hidden: a module that is None in sys.modules cannot be imported.
+_LAUNCHER = (
+    "import runpy, sys; sys.modules.update(dict.fromkeys({hidden})); runpy.run_path('script', run_name='__main__')"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,18 +78,21 @@ def run_hook(
 
     # The entries of `with` are part of the exported template, whereas the run's values are its inputs.
     constants = {key: overrides.pop(key, text) for key, text in hook.with_.items()}
-    script = template_of(site, Phase(phase), hook.model_copy(update={"with_": constants})).get("script", {})
+    hook_under_test = hook.model_copy(update={"with_": constants})
+    script = template_of(site, Phase(phase), hook_under_test).get("script", {})
+
     inputs = dict.fromkeys(hook.values, "") | SAMPLES[Phase(phase)] | overrides
-    encoded = base64.b64encode(json.dumps(inputs).encode()).decode()
-    variables = _variables(script, inputs | constants | {ENCODED: encoded})
+    encoded_inputs = base64.b64encode(json.dumps(inputs).encode()).decode()
+    variables = _resolve_environment(script, inputs | constants | {ENCODED: encoded_inputs})
     if VARIABLE not in variables:
         raise SiteError(f"{phase} hook {hook.name} is not a @script function, so only a pod can run it")
 
-    hidden = _not_in_step_image() if script["image"] == site.image.reference else []
-    return _execute(script["source"], variables | dict(env or {}), hidden, hook.seconds)
+    hidden_packages = _packages_missing_from_image() if script["image"] == site.image.reference else []
+    return _execute(script["source"], variables | dict(env or {}), hidden_packages, hook.seconds)
 
 
 def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> None:
+    """Raise SiteError unless each of the values is a string that a real run could pass to the hook in this phase."""
     settable = [name for name in hook.values if not is_always_empty(name, phase)]
     settable += hook.with_
     for key, value in values.items():
@@ -97,7 +102,7 @@ def _require_settable(hook: Hook, phase: Phase, values: Mapping[str, str]) -> No
             raise SiteError(f"{phase} hook {hook.name} gets only strings; pass {key} as {described(str(value))}")
 
 
-def _variables(script: Manifest, inputs: Mapping[str, str]) -> dict[str, str]:
+def _resolve_environment(script: Manifest, inputs: Mapping[str, str]) -> dict[str, str]:
     """Return the script's environment variables, with the inputs filled in as Argo does."""
     variables = {}
     for variable in script.get("env", []):
@@ -107,14 +112,16 @@ def _variables(script: Manifest, inputs: Mapping[str, str]) -> dict[str, str]:
 
 
 def _execute(source: str, variables: dict[str, str], hidden_packages: list[str], timeout: int) -> HookResult:
+    """Run the program in a new Python process, in an empty folder and with a minimal environment."""
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "script").write_text(source, encoding="utf-8")
         environment = {"HOME": folder, "PYTHONUTF8": "1", "PYTHONUNBUFFERED": "1"}
-        for key in ("PATH", "SYSTEMROOT"):  # Windows needs the second
+        for key in ("PATH", "SYSTEMROOT"):  # Python on Windows needs SYSTEMROOT
             if key in os.environ:
                 environment[key] = os.environ[key]
+
         process = subprocess.run(  # noqa: S603 - the user's own hook
-            [sys.executable, "-c", _START.format(hidden=hidden_packages)],
+            [sys.executable, "-c", _LAUNCHER.format(hidden=hidden_packages)],
             cwd=folder,
             env=environment | variables,
             stdin=subprocess.DEVNULL,
@@ -126,18 +133,20 @@ def _execute(source: str, variables: dict[str, str], hidden_packages: list[str],
     return HookResult(process.returncode, process.stdout.removesuffix("\n"), process.stderr)
 
 
-def _find_hook(site: Site, phase: str, wanted: str | Callable[..., object] | Hook) -> Hook:
-    if isinstance(wanted, str):
-        return _hook_named(site, phase, wanted)
+def _find_hook(site: Site, phase: str, selector: str | Callable[..., object] | Hook) -> Hook:
+    """Return the hook that a name, a `@script` function or a Hook selects. Raises SiteError."""
+    if isinstance(selector, str):
+        return _hook_named(site, phase, selector)
     if phase not in set(Phase):
         raise SiteError(f"phase is {described(phase)}, expected one of {', '.join(Phase)}")
-    # An entry of the config has the hook's `with` and its other settings.
-    entries = [hook for hook in in_order(site, Phase(phase)) if _runs_function(site, hook, wanted)]
+
+    # Prefer the config's entry for this function, because the entry has the hook's `with` and its other settings.
+    entries = [hook for hook in in_order(site, Phase(phase)) if _runs_function(site, hook, selector)]
     if len(entries) > 1:
         names = ", ".join(hook.name for hook in entries)
         raise SiteError(f"the {phase} hooks {names} all run that function. Next: pass one of these names")
     try:
-        return entries[0] if entries else as_hook(wanted)
+        return entries[0] if entries else as_hook(selector)
     except ValueError as error:
         raise SiteError(f"run_hook: {error}") from error
 
@@ -153,6 +162,7 @@ def _hook_named(site: Site, phase: str, name: str) -> Hook:
 
 
 def _runs_function(site: Site, hook: Hook, function: object) -> bool:
+    """Return whether the hook runs this function, which it may reference directly or as `FILE:NAME`."""
     if not isinstance(hook.python, str):
         return hook.python is function
     file, _, attribute = hook.python.rpartition(":")
@@ -163,7 +173,7 @@ def _runs_function(site: Site, hook: Hook, function: object) -> bool:
 
 
 @cache
-def _not_in_step_image() -> list[str]:
+def _packages_missing_from_image() -> list[str]:
     """Return the installed packages that the step image lacks."""
-    public = (name for name in ("workflows", *packages_distributions()) if re.fullmatch(r"[A-Za-z]\w*", name))
-    return sorted({name for name in public if not (step_image.may_have(name) or name.endswith("__mypyc"))})
+    installed = (name for name in ("workflows", *packages_distributions()) if re.fullmatch(r"[A-Za-z]\w*", name))
+    return sorted({name for name in installed if not (step_image.may_have(name) or name.endswith("__mypyc"))})

@@ -24,7 +24,7 @@ def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTempl
 
     It has the content that `export` writes. To export a change to it, use `customize` in the config file.
     """
-    return _load(WorkflowTemplate, template.build(site))
+    return _to_hera_object(WorkflowTemplate, template.build(site))
 
 
 def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> models.Template:
@@ -38,6 +38,7 @@ def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> mod
     """
     if not isinstance(workflow_template, WorkflowTemplate):
         raise SiteError(f"workflow_template is {described(workflow_template)}, expected a Hera WorkflowTemplate")
+
     by_name = {}
     for candidate in workflow_template.templates:
         if isinstance(candidate, models.Template):
@@ -55,7 +56,9 @@ def hera_backstop(site: Site | str | os.PathLike[str]) -> tuple[WorkflowTemplate
     is exported only if `backstop` is set in the config file.
     """
     site = as_site(site)
-    return _load(WorkflowTemplate, backstop.workflow_template(site)), _load(CronWorkflow, backstop.cron_workflow(site))
+    workflow_template = _to_hera_object(WorkflowTemplate, backstop.workflow_template(site))
+    cron_workflow = _to_hera_object(CronWorkflow, backstop.cron_workflow(site))
+    return workflow_template, cron_workflow
 
 
 def hera_workflow(
@@ -73,11 +76,13 @@ def hera_workflow(
     Raises:
         RunError: The cluster is ambiguous, or a parameter is unknown or invalid.
     """
-    return _load(Workflow, anonymous(target_of(site, cluster, parameters, namespace)))
+    target = target_of(site, cluster, parameters, namespace)
+    return _to_hera_object(Workflow, anonymous(target))
 
 
-def _load(kind: type[W], manifest: Manifest) -> W:
+def _to_hera_object(kind: type[W], manifest: Manifest) -> W:
     """Return an ordinary Hera object that has the manifest's content and none of `global_config`'s defaults."""
+    # The class of the same name in `isolated` ignores `global_config`. Parse with it, then switch to Hera's class.
     loaded: Workflow = getattr(isolated, kind.__name__).from_dict(manifest)
     loaded.__class__ = kind
     loaded.workflows_service = WorkflowsService()

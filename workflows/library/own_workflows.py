@@ -64,17 +64,20 @@ def rollout(
         workflow, block = _enclosing_blocks()
         _require_runnable(site, workflow)
         arguments = _cluster_arguments(site, cluster) | _run_arguments(parameters)
-    _require_options(options)
+    _validate_options(options)
     if not _is_expression(cluster):
         _require_free_mutex(arguments["cluster"])
+
     name = _step_name(name, cluster)
     if site.argo.instance_id:
         workflow.labels = instance_labels(site.argo.instance_id) | (workflow.labels or {})
+
     targets = _known_targets(site, arguments["cluster"], options.get("with_items"))
-    for warning in _warnings(site, workflow, targets):
+    for warning in _find_warnings(site, workflow, targets):
         warnings.warn(warning, stacklevel=2)
-    kind: Callable[..., Task | Step] = Task if isinstance(block, DAG) else Step
-    return kind(name=name, template=submit_step.template(site), arguments=arguments, **options)
+
+    step_class: Callable[..., Task | Step] = Task if isinstance(block, DAG) else Step
+    return step_class(name=name, template=submit_step.template(site), arguments=arguments, **options)
 
 
 def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchronization:
@@ -91,14 +94,7 @@ def mutex(site: Site | str | os.PathLike[str], cluster: str) -> models.Synchroni
         site = as_site(site)
         key = _cluster_arguments(site, cluster)["cluster"]
     if _is_expression(cluster):
-        # A mutex with a wrong name would exclude no run, without any error. So check the part that is known already.
-        namespace = cluster.partition("/")[0]
-        namespaces = sorted({enforced.namespace for enforced in site.enforced})
-        if "/" not in cluster or not (_is_expression(namespace) or namespace in namespaces):
-            raise RunError(
-                f"{cluster} names no namespace of an enforced cluster ({', '.join(namespaces) or 'none'}). Next: pass "
-                "NAMESPACE/NAME, with an expression for either part"
-            )
+        _require_enforced_namespace(site, cluster)
     elif key not in (f"{enforced.namespace}/{enforced.name}" for enforced in site.enforced):
         cause = f"cluster {key} is in watch mode, where Cluster API replaces machines whoever holds the mutex"
         raise RunError(f"{cause}. Next: set enforce: true")
@@ -118,6 +114,21 @@ def pod_settings(site: Site | str | os.PathLike[str]) -> dict[str, Any]:
     return {name: value for name, value in settings.items() if value is not None}
 
 
+def _require_enforced_namespace(site: Site, expression: str) -> None:
+    """Raise RunError unless an expression such as `prod/{{item}}` could name an enforced cluster.
+
+    A mutex with a wrong name would exclude no run, without any error. So the part that is already known is checked.
+    """
+    namespace = expression.partition("/")[0]
+    namespaces = sorted({enforced.namespace for enforced in site.enforced})
+    may_be_enforced = _is_expression(namespace) or namespace in namespaces
+    if "/" not in expression or not may_be_enforced:
+        raise RunError(
+            f"{expression} names no namespace of an enforced cluster ({', '.join(namespaces) or 'none'}). Next: pass "
+            "NAMESPACE/NAME, with an expression for either part"
+        )
+
+
 def _is_expression(text: str) -> bool:
     return "{{" in text
 
@@ -134,6 +145,7 @@ def _enclosing_blocks() -> tuple[Workflow, Steps | Parallel | DAG]:
 
 
 def _require_runnable(site: Site, workflow: Workflow) -> None:
+    """Raise RunError unless the submitter's ServiceAccount is exported, in the Workflow's namespace."""
     if "submitter" not in site.service_accounts:
         raise RunError(
             f"the step needs the ServiceAccount {SUBMITTER}. Next: add `serviceAccounts: [submitter]` to the config "
@@ -153,16 +165,18 @@ def _known_targets(site: Site, cluster: str, with_items: object) -> list[Cluster
     names = {cluster}
     if isinstance(with_items, list | tuple):
         names = {cluster.replace(" ", "").replace("{{item}}", str(item)) for item in with_items}
-    return [listed for listed in site.clusters if names & {listed.name, f"{listed.namespace}/{listed.name}"}]
+    return [entry for entry in site.clusters if names & {entry.name, f"{entry.namespace}/{entry.name}"}]
 
 
-def _warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> Iterator[str]:
+def _find_warnings(site: Site, workflow: Workflow, targets: list[Cluster]) -> Iterator[str]:
+    """Warn if the runs' controller would ignore the Workflow, or if a target can roll out without waiting for it."""
     instance = (workflow.labels or {}).get(INSTANCE_LABEL)
     if site.argo.instance_id and instance != site.argo.instance_id:
         yield (
             f"the Workflow has the instance ID {instance!r}, so the controller of argo.instanceID "
             f"{site.argo.instance_id} ignores it. Next: remove its label {INSTANCE_LABEL}"
         )
+
     for cluster in targets:
         subject = f"cluster {cluster.namespace}/{cluster.name}"
         if not site.enforces(cluster):
@@ -186,10 +200,10 @@ def _cluster_arguments(site: Site, cluster: str) -> dict[str, str]:
     """Return the step's inputs that select the cluster. The pod looks an expression's value up in `clusters`."""
     if not isinstance(cluster, str):
         raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
-    listed = [f"{entry.namespace}/{entry.name}" for entry in site.clusters]
+    cluster_keys = [f"{entry.namespace}/{entry.name}" for entry in site.clusters]
     if _is_expression(cluster):
-        return {"cluster": cluster, "clusters": ",".join(listed)}
-    key = "/".join(find_cluster(cluster, listed))
+        return {"cluster": cluster, "clusters": ",".join(cluster_keys)}
+    key = "/".join(find_cluster(cluster, cluster_keys))
     return {"cluster": key, "clusters": key}
 
 
@@ -199,12 +213,13 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     for name in submit_step.OF_THE_CLUSTER:
         if name in texts:
             raise RunError(f"the parameter {name} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
-    known = {name: text for name, text in texts.items() if text and not _is_expression(text)}
-    read_parameters({"clusterName": "any", **known})
+    literal_values = {name: text for name, text in texts.items() if text and not _is_expression(text)}
+    read_parameters({"clusterName": "any", **literal_values})  # raises BadInput for an invalid value
     return texts
 
 
-def _require_options(options: Mapping[str, object]) -> None:
+def _validate_options(options: Mapping[str, object]) -> None:
+    """Raise RunError for an option that is really a run parameter, or that `rollout` sets itself."""
     for key in options:
         if to_camel(key) in (spec.name for spec in ASKED):
             raise RunError(f'{key} is a run parameter. Next: pass {{"{to_camel(key)}": ...}} as the third argument')
@@ -227,6 +242,7 @@ def _require_free_mutex(key: str) -> None:
 
 
 def _step_name(name: str | None, cluster: str) -> str:
+    """Return the given name, or a default that is derived from the cluster. Raise RunError if it is invalid."""
     if not name and _is_expression(cluster):
         return "rollout"
     name = name or cluster.rpartition("/")[2].replace(".", "-")

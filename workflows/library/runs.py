@@ -126,7 +126,14 @@ def submit(  # noqa: PLR0913 - the flags of the command
         with closing(open_backend()) as backend:
             created = workflow.submit(backend, target, workflow.submission(target), dry_run=dry_run)
     name = created["metadata"]["name"]
-    return Run(name, target.namespace, backend.connection.server, dry_run, created, open_backend)
+    return Run(
+        name=name,
+        namespace=target.namespace,
+        server=backend.connection.server,
+        dry_run=dry_run,
+        manifest=created,
+        _connect=open_backend,
+    )
 
 
 def wait(  # noqa: PLR0913
@@ -162,18 +169,26 @@ def wait(  # noqa: PLR0913
         raise RunError(f"{run.name} was submitted to {run.server}. Next: pass only the run and the timeout")
     if isinstance(run, Run) and run.dry_run:
         raise RunError(f"{run.name} was a dry run, so there is nothing to wait for. Next: submit without dry_run")
+
     with public_errors():
         if isinstance(run, Run):
             with closing(run._connect()) as backend:
-                end = workflow.wait(backend, run.manifest, limit)
+                outcome = workflow.wait(backend, run.manifest, limit)
         else:
             namespace = namespace or ARGO_NAMESPACE
             checked({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
-            with closing(connector(kubeconfig, context, service)()) as backend:
-                end = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), limit)
-    if isinstance(end, Unfinished):
-        raise StillRunning(end.sentence, end.exit)
-    return RunResult(int(end.exit), end.reason, end.commands, public_findings(end))
+            open_backend = connector(kubeconfig, context, service)
+            with closing(open_backend()) as backend:
+                outcome = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), limit)
+
+    if isinstance(outcome, Unfinished):
+        raise StillRunning(outcome.sentence, outcome.exit)
+    return RunResult(
+        exit_code=int(outcome.exit),
+        message=outcome.reason,
+        pause_commands=outcome.commands,
+        findings=public_findings(outcome),
+    )
 
 
 def connect_cluster(  # noqa: PLR0913 - the flags of the command
@@ -203,7 +218,7 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
 
     with public_errors():
         site = as_site(site)
-        request = Request.of(site, target_of(site, cluster, None, None), undo=False)
+        request = Request.of(site, target_of(site, cluster, parameters=None, namespace=None), undo=False)
         access = workload_access(kubeconfig, workload_kubeconfig, workload_context)
         with closing(Client(connect(kubeconfig, context))) as client:
             request.run(client, access, server, store_only=False, agree=agree, tell=messages.append)
@@ -221,6 +236,7 @@ def target_of(
         raise RunError(f"cluster is {described(cluster)}, expected NAME or NAMESPACE/NAME")
     if not isinstance(namespace, str | None):
         raise RunError(f"namespace is {described(namespace)}, expected a name")
+
     values = {} if cluster is None else {"clusterName": cluster}
     for name, text in texts_of(parameters).items():
         if values.setdefault(name, text) != text:
@@ -230,6 +246,7 @@ def target_of(
 
 
 def texts_of(parameters: RunParameters | None) -> dict[str, str]:
+    """Return the parameters as the strings that a Workflow takes. Raises RunError."""
     try:
         return as_texts(parameters)
     except ValueError as error:
@@ -237,6 +254,7 @@ def texts_of(parameters: RunParameters | None) -> dict[str, str]:
 
 
 def limit_of(timeout: float | timedelta | None) -> timedelta | None:
+    """Return the timeout as a timedelta, or None for no limit. Raise RunError if it has another type."""
     if not isinstance(timeout, int | float | timedelta | None):
         raise RunError(f"timeout is {described(timeout)}, expected seconds or a timedelta")
     if timeout is None or isinstance(timeout, timedelta):

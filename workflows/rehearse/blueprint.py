@@ -29,7 +29,7 @@ EXAMPLE_SIZE = 3
 """The number of machines assumed for a pool of unknown size."""
 
 
-def _share(value: object) -> int | str:
+def _validate_int_or_percent(value: object) -> int | str:
     """Validate a Kubernetes IntOrString value: a number of machines or a percentage."""
     if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
         return value
@@ -38,12 +38,12 @@ def _share(value: object) -> int | str:
     raise ValueError(f"seen {value!r}, expected a number of machines or a percentage")
 
 
-def _duration(value: Any) -> timedelta:
+def _validate_duration(value: Any) -> timedelta:
     return value if isinstance(value, timedelta) else parse_duration(str(value))
 
 
-Share = Annotated[int | str, PlainValidator(_share)]
-Duration = Annotated[timedelta, PlainValidator(_duration), PlainSerializer(format_duration)]
+Share = Annotated[int | str, PlainValidator(_validate_int_or_percent)]
+Duration = Annotated[timedelta, PlainValidator(_validate_duration), PlainSerializer(format_duration)]
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
 
@@ -105,12 +105,14 @@ class Blueprint(Part):
         provider = values.get("controlPlaneProvider")
         if provider and provider != SIDEROLABS:
             update["control_plane_provider"] = provider
+
         blueprint = self.model_copy(update=update)
         if values.get("enforce") == "true":
             return blueprint._in_enforce_mode(values)
         return blueprint
 
     def _in_enforce_mode(self, values: Mapping[str, str]) -> "Blueprint":
+        """Return a copy with the parameters that only enforce mode has, and with the workers in rollout order."""
         order = [distinct_name(name, self.control_plane) for name in values.get("workerOrder", "").split(",")]
 
         def position(pool: Pool) -> tuple[int, str]:
@@ -172,16 +174,24 @@ class Blueprint(Part):
             start=start,
         )
         for pool in self.pools:
-            record = world.pool(pool.name)
-            record.max_surge = pool.max_surge
-            record.max_unavailable = pool.max_unavailable
-            record.strategy = pool.strategy
-            record.drain_timeout = _seconds(pool.drain_timeout) or record.drain_timeout
-            if pool.exempt:
-                world.admission.exempt.add(pool.name)
-                for _ in range(resolve(pool.max_surge, pool.replicas, 1, up=True) or 0):
-                    world.servers.add(pool.name)  # a pool that surges has spare hosts
+            _configure_pool(world, pool)
         return world
+
+
+def _configure_pool(world: Simulation, pool: Pool) -> None:
+    """Copy the pool's rollout strategy and exemption into the simulation."""
+    record = world.pool(pool.name)
+    record.max_surge = pool.max_surge
+    record.max_unavailable = pool.max_unavailable
+    record.strategy = pool.strategy
+    record.drain_timeout = _seconds(pool.drain_timeout) or record.drain_timeout
+
+    if pool.exempt:
+        world.admission.exempt.add(pool.name)
+        # An exempt pool may surge, and is assumed to have the spare hosts for that.
+        spare_hosts = resolve(pool.max_surge, pool.replicas, 1, up=True) or 0
+        for _ in range(spare_hosts):
+            world.servers.add(pool.name)
 
 
 def _with_exemption(pool: Pool, exempt: bool) -> Pool:
@@ -201,9 +211,11 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
     else:
         control_plane = Pool(name=f"{cluster.name}-cp")
         version = INITIAL.version
+
     workers = []
     for name, size in worker_sizes(cluster).items():
         workers.append(Pool(name=distinct_name(name, control_plane), replicas=size or EXAMPLE_SIZE))
+
     blueprint = Blueprint(
         cluster=cluster.name,
         namespace=cluster.namespace,
@@ -216,6 +228,7 @@ def of_site(site: Site, cluster: Cluster) -> tuple[Blueprint, tuple[str, ...]]:
 
 
 def _assumed_sizes(cluster: Cluster) -> tuple[str, ...]:
+    """Return a phrase, such as "3 workers", for each pool whose size the config file does not give."""
     assumed = []
     if not (cluster.control_plane and cluster.control_plane.replicas):
         assumed.append(f"{EXAMPLE_SIZE} control-plane machines")

@@ -50,7 +50,7 @@ Styled = tuple[str, str]
 
 def text(rehearsal: Rehearsal) -> str:
     """Return the `rehearse` summary (title, machine table and result) as plain text, for non-terminal output."""
-    lines = (*_title(rehearsal, WIDTH), *table(rehearsal.frames[-1], WIDTH), *_ending(rehearsal, WIDTH))
+    lines = (*_title_lines(rehearsal, WIDTH), *table(rehearsal.frames[-1], WIDTH), *_result_lines(rehearsal, WIDTH))
     return "".join(f"{line}\n" for line, _ in lines)
 
 
@@ -63,15 +63,15 @@ def play(rehearsal: Rehearsal, console: "Console", longest: float = LONGEST) -> 
         return Text("\n", no_wrap=True, overflow="ellipsis").join(Text(line, style) for line, style in lines)
 
     pause = min(PAUSE, longest / len(rehearsal.frames))
-    console.print(styled(_title(rehearsal, min(console.width, WIDTH))))
+    console.print(styled(_title_lines(rehearsal, min(console.width, WIDTH))))
     with Live(console=console, auto_refresh=False) as live:
         for frame in rehearsal.frames:
             live.update(styled(table(frame, console.width)), refresh=True)
             Event().wait(pause)
-    console.print(styled(_ending(rehearsal, min(console.width, WIDTH))), soft_wrap=True)
+    console.print(styled(_result_lines(rehearsal, min(console.width, WIDTH))), soft_wrap=True)
 
 
-def _title(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
+def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
     yield from _wrap(f"{rehearsal.scenario}: {rehearsal.summary}", "bold", width)
     mode = " in enforce mode" if rehearsal.enforce else " in watch mode"
     yield f"A simulated cluster{mode}. Times are hours:minutes.", "dim"
@@ -90,18 +90,19 @@ def table(frame: Frame, width: int) -> Iterator[Styled]:
     shorten = machine_width + successor_width + FIXED_COLUMNS > width
     if shorten:
         successor_width = len(HEADINGS.successor)
-    has_room = machine_width + successor_width + FIXED_COLUMNS <= width
+    shows_down_at = machine_width + successor_width + FIXED_COLUMNS <= width
 
-    rows = [_row(slot, frame.at, shorten=shorten) for slot in frame.slots]
+    rows = [_build_row(slot, frame.at, shorten=shorten) for slot in frame.slots]
     for row in (HEADINGS, *rows):
         cells = [row.machine.ljust(machine_width + 1), row.successor.ljust(successor_width + 1)]
-        if has_room:
+        if shows_down_at:
             cells.append(row.down_at.ljust(7))
         cells += [row.ready_at.ljust(13), row.down_for]
         yield f"{row.mark} {'  '.join(cells)}".rstrip(), row.style
 
 
-def _row(slot: Slot, now: float, *, shorten: bool) -> Row:
+def _build_row(slot: Slot, now: float, *, shorten: bool) -> Row:
+    """Return a server's row. While it is down, the READY AT column shows its state."""
     if slot.down_at is None:
         return Row(" ", slot.original)
     if slot.latest == slot.original:
@@ -110,6 +111,7 @@ def _row(slot: Slot, now: float, *, shorten: bool) -> Row:
         successor = f"…-{slot.latest.rpartition('-')[2]}"
     else:
         successor = slot.latest
+
     down_at = format_clock(slot.down_at)
     down_for = format_seconds(slot.down(now))
     if slot.state == READY:
@@ -117,10 +119,12 @@ def _row(slot: Slot, now: float, *, shorten: bool) -> Row:
     return Row("●", slot.original, successor, down_at, slot.state, down_for, style="yellow")
 
 
-def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
+def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
+    """Yield the lines below the table: the reported rules, the result, the peaks, and how to see the full log."""
     yield "", ""
-    for remark in _remarks(rehearsal):
+    for remark in _first_line_per_rule(rehearsal):
         yield from _wrap(remark, "yellow", width, indent=8)
+
     mark, style = ("✔", "bold green") if rehearsal.exit == 0 else ("✖", "bold red")
     took = format_seconds(rehearsal.simulated_seconds)
     yield from _wrap(f"{mark} exit code {rehearsal.exit} after {took}: {rehearsal.reason}", style, width)
@@ -128,16 +132,17 @@ def _ending(rehearsal: Rehearsal, width: int) -> Iterator[Styled]:
         yield "  A real run would print these commands to pause the rollout:", ""
         for command in rehearsal.commands:
             yield f"    {command}", "cyan"
-    yield from _wrap(f"  Most machines down at once: {_peaks(rehearsal)}", "bold", width)
+
+    yield from _wrap(f"  Most machines down at once: {_describe_peaks(rehearsal)}", "bold", width)
     if copies := rehearsal.copies:
         yield f"  Fewest copies of the data: {copies}", "bold" if copies.fewest else "bold red"
     yield f"  Full log: {program.name()} rehearse {rehearsal.arguments_with_seed} --log", "dim"
 
 
-def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
+def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
     """Yield the first log line about each rule that the simulated run reported.
 
-    In enforce mode, skip the rules that every rollout logs (ROUTINE).
+    In enforce mode, skip the rules that every rollout logs.
     """
     rules_seen = set(ROUTINE if rehearsal.enforce else ())
     for line in rehearsal.lines:
@@ -146,10 +151,11 @@ def _remarks(rehearsal: Rehearsal) -> Iterator[str]:
             yield f"  {format_clock(line.elapsed)}  {line.text.strip()}"
 
 
-def _peaks(rehearsal: Rehearsal) -> str:
+def _describe_peaks(rehearsal: Rehearsal) -> str:
     """Describe the most machines that were down at once, in each scope and in the whole cluster."""
     scopes = dict.fromkeys(slot.scope for slot in rehearsal.frames[0].slots)
     handover = any(isinstance(line.event, Reported) and line.event.rule == _HANDOVER_RULE for line in rehearsal.lines)
+
     parts = []
     for scope in scopes:
         down, seconds = worst(rehearsal.frames, scope)
@@ -159,7 +165,9 @@ def _peaks(rehearsal: Rehearsal) -> str:
             if handover and scope == "control-plane" and rehearsal.exit == 0:
                 part += " (brief overlap, allowed [G3])"
         parts.append(part)
-    return f"{', '.join(parts)}, together {worst(rehearsal.frames)[0]}"
+
+    down_in_cluster, _ = worst(rehearsal.frames)
+    return f"{', '.join(parts)}, together {down_in_cluster}"
 
 
 def _wrap(line: str, style: str, width: int, indent: int = 2) -> Iterator[Styled]:

@@ -132,32 +132,36 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     from workflows.rehearse.source import Source
 
     source = Source(which, from_cluster, snapshot)
-    users_cluster = any((source.given, save, fault, only, "clusterName" in which.given))
-    modes = _modes(compare=compare, enforce=enforce, formatted=log or output is not Output.TABLE)
+    is_own_cluster = any((source.given, save, fault, only, "clusterName" in which.given))
+    modes = _mode_parameters(compare=compare, enforce=enforce, formatted=log or output is not Output.TABLE)
     if not from_cluster:
         warn(no_effect("without --from-cluster", kubeconfig=which.kubeconfig, context=which.context))
-    if scenario is None and not users_cluster and not any(modes):
-        warn(no_effect("on the list of scenarios", log=log, seed=seed, **as_flags(which.given)))
-        _list(output)
-        return
-    if scenario is not None and users_cluster:
-        raise _only_for_the_example(scenario)
-    checked({"clusterName": "any"} | which.given)
 
-    runs = [Settings(which.given | mode, seed, api) for mode in modes]
-    with _usage_errors(users_cluster=users_cluster):
+    has_mode_flag = any(modes)
+    if scenario is None and not is_own_cluster and not has_mode_flag:
+        warn(no_effect("on the list of scenarios", log=log, seed=seed, **as_flags(which.given)))
+        _print_scenarios(output)
+        return
+    if scenario is not None and is_own_cluster:
+        raise _example_only_error(scenario)
+    checked({"clusterName": "any"} | which.given)  # validates the parameter flags
+
+    settings_per_mode = [Settings(which.given | mode, seed, api) for mode in modes]
+    with _usage_errors(is_own_cluster=is_own_cluster):
         if scenario is None:
-            cluster = _blueprint(source, save)
-            plays = [commit_play(cluster, fault or [], only, settings, source.arguments) for settings in runs]
+            cluster = _load_blueprint(source, save)
+            prepared_runs = [
+                commit_play(cluster, fault or [], only, settings, source.arguments) for settings in settings_per_mode
+            ]
         else:
-            plays = [example_play(scenario, settings) for settings in runs]
-        if log and users_cluster:
+            prepared_runs = [example_play(scenario, settings) for settings in settings_per_mode]
+        if log and is_own_cluster:
             say(NOT_SIMULATED)
-        exit_code = _compare(*plays) if compare else _show(plays[0], output, log=log)
+        exit_code = _run_and_compare(*prepared_runs) if compare else _run_and_show(prepared_runs[0], output, log=log)
     raise typer.Exit(exit_code)
 
 
-def _modes(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict[str, str]]:
+def _mode_parameters(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict[str, str]]:
     """Return the parameter that sets the mode of each run to simulate. It is absent if the cluster's mode applies.
 
     `formatted` says that --log or -o was passed, which --compare does not support.
@@ -171,32 +175,32 @@ def _modes(*, compare: bool, enforce: bool | None, formatted: bool) -> list[dict
     return [{"enforce": str(enforce).lower()}]
 
 
-def _only_for_the_example(scenario: str) -> Problem:
+def _example_only_error(scenario: str) -> Problem:
     instead = f"use --fault {scenario}" if scenario in _fault_names() else f"omit {scenario}"
     return Problem(Exit.USAGE, f"the scenario {scenario} is for the example cluster. Next: {instead}")
 
 
 @contextmanager
-def _usage_errors(*, users_cluster: bool) -> Iterator[None]:
+def _usage_errors(*, is_own_cluster: bool) -> Iterator[None]:
     """Report an unusable scenario, fault or pool with the command that lists the choices."""
     try:
         yield
     except ValueError as error:
-        choices = "capi-rollout rehearse --help" if users_cluster else "capi-rollout rehearse"
+        choices = "capi-rollout rehearse --help" if is_own_cluster else "capi-rollout rehearse"
         raise Problem(Exit.USAGE, f"{str(error).rstrip('?')}. Next: {choices}") from error
 
 
-def _show(play: "Play", output: Output, *, log: bool) -> int:
+def _run_and_show(prepared: "Play", output: Output, *, log: bool) -> int:
     """Simulate one run, print it, and return its exit code."""
     from workflows.rehearse.play import perform
     from workflows.rehearse.show import show
 
-    rehearsal = perform(play)
+    rehearsal = perform(prepared)
     show(rehearsal, output.value, log=log)
     return rehearsal.exit
 
 
-def _compare(watch: "Play", enforce: "Play") -> int:
+def _run_and_compare(watch: "Play", enforce: "Play") -> int:
     """Simulate both modes, print them side by side, and return the exit code of the enforced run."""
     from workflows.rehearse import compare
 
@@ -205,7 +209,7 @@ def _compare(watch: "Play", enforce: "Play") -> int:
     return enforced.run.exit
 
 
-def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
+def _load_blueprint(source: "Source", save: Path | None) -> "Blueprint":
     """Return the description of the cluster to simulate, and write it to the snapshot file `save` if that is given."""
     from guards.simulator.state import PROVIDERS
     from workflows.rehearse import snapshots
@@ -218,12 +222,14 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
             f"{cluster.cluster} has controlPlaneProvider {provider}; only {', '.join(PROVIDERS)} can be "
             f"simulated. Next: capi-rollout plan --cluster {cluster.namespace}/{cluster.cluster}",
         )
+
     machines = sum(pool.replicas for pool in cluster.pools)
     if machines > MANY_MACHINES:
         say(
             f"With {machines} machines, each simulated replacement takes seconds. For a quick answer, pass --only POOL "
             "with a small pool, or lower the replicas in a snapshot from --save FILE."
         )
+
     if save is not None:
         try:
             snapshots.save(cluster, save)
@@ -235,7 +241,7 @@ def _blueprint(source: "Source", save: Path | None) -> "Blueprint":
     return cluster
 
 
-def _list(output: Output) -> None:
+def _print_scenarios(output: Output) -> None:
     """Print the scenarios and faults that can be simulated on the example cluster."""
     from guards.simulator.catalogue import FAULTS
     from guards.simulator.scenarios import SCENARIOS
@@ -244,11 +250,14 @@ def _list(output: Output) -> None:
     faults = [
         _Choice(name, fault.label, int(fault.expected)) for name, fault in FAULTS.items() if name not in SCENARIOS
     ]
-    table = f"scenarios, with their exit codes in watch mode:\n{_rows(scenarios)}\n\n{STUCK}:\n{_rows(faults)}"
+
+    scenario_section = f"scenarios, with their exit codes in watch mode:\n{_format_choices(scenarios)}"
+    fault_section = f"{STUCK}:\n{_format_choices(faults)}"
+    table = f"{scenario_section}\n\n{fault_section}"
     choices = scenarios + faults
     names = "\n".join(choice.name for choice in choices)
     emit([choice._asdict() for choice in choices], output, table=table, name=names)
 
 
-def _rows(choices: list[_Choice]) -> str:
+def _format_choices(choices: list[_Choice]) -> str:
     return "\n".join(f"{choice.name:<20} {choice.exit:>2}  {choice.summary}" for choice in choices)

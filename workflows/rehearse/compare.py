@@ -34,14 +34,16 @@ class Side:
 
 def compare(watch: Play, enforce: Play) -> tuple[Side, Side]:
     """Simulate both modes, and record both clusters until the longer run ends."""
-    plays = watch, enforce
-    recorders = [FrameRecorder(play.simulation) for play in plays]
-    runs = [perform(play) for play in plays]
+    prepared_runs = watch, enforce
+    recorders = [FrameRecorder(prepared.simulation) for prepared in prepared_runs]
+    runs = [perform(prepared) for prepared in prepared_runs]
+
+    # Advance both clusters to the same time, rounded up so that each column covers whole minutes.
     longest_minutes = max(run.simulated_seconds for run in runs) / 60
     minutes_per_column = max(math.ceil(longest_minutes / COLUMNS), 1)
     end = 60 * minutes_per_column * COLUMNS
-    for play, run in zip(plays, runs, strict=True):
-        play.simulation.advance(end - run.simulated_seconds)
+    for prepared, run in zip(prepared_runs, runs, strict=True):
+        prepared.simulation.advance(end - run.simulated_seconds)
     return Side(runs[0], recorders[0].frames()), Side(runs[1], recorders[1].frames())
 
 
@@ -50,28 +52,34 @@ def text(watch: Side, enforce: Side) -> str:
 
     It has one row per machine, then the most machines down at once and each run's result.
     """
-    return "".join(f"{line.rstrip()}\n" for line in _lines(watch, enforce))
+    return "".join(f"{line.rstrip()}\n" for line in _chart_lines(watch, enforce))
 
 
-def _lines(watch: Side, enforce: Side) -> Iterator[str]:
+def _chart_lines(watch: Side, enforce: Side) -> Iterator[str]:
     sides = (watch, enforce)
     column_seconds = watch.frames[-1].at / COLUMNS
     yield from wrap(f"{enforce.run.scenario}: {enforce.run.summary}", WIDTH)
     scale = format_seconds(column_seconds)
     yield f"Simulated cluster. Time runs left to right, {scale} per column: {DOWN} machine down, {UP} Ready."
     yield ""
-    yield _row("", ("WATCH MODE", "ENFORCE MODE"))
-    yield _row("", ("Cluster API sets the pace", "each removal needs a permit"))
+
+    yield _format_row("", ("WATCH MODE", "ENFORCE MODE"))
+    yield _format_row("", ("Cluster API sets the pace", "each removal needs a permit"))
     for index, slot in enumerate(watch.frames[0].slots):
-        yield _row(slot.original, [_bar(side.frames, index, column_seconds) for side in sides])
+        yield _format_row(slot.original, [_downtime_bar(side.frames, index, column_seconds) for side in sides])
+
     yield ""
     yield "Most machines down at once"
     for label, scope in PEAKS.items():
         total = sum(scope in ("", slot.scope) for slot in watch.frames[0].slots)
-        yield _row(label, [f"{worst(side.frames, scope)[0]} of {total}" for side in sides])
+        peaks = [worst(side.frames, scope) for side in sides]
+        yield _format_row(label, [f"{down} of {total}" for down, _ in peaks])
     if enforce.run.copies:
-        yield _row("Fewest copies of the data", [str(watch.run.copies), f"{enforce.run.copies}, with a health check"])
-    yield _row("Workflow", [_result(side.run) for side in sides])
+        yield _format_row(
+            "Fewest copies of the data", [str(watch.run.copies), f"{enforce.run.copies}, with a health check"]
+        )
+
+    yield _format_row("Workflow", [_format_result(side.run) for side in sides])
     for mode, side in zip(("Watch", "Enforce"), sides, strict=True):
         if side.run.exit:
             yield ""
@@ -80,13 +88,13 @@ def _lines(watch: Side, enforce: Side) -> Iterator[str]:
     yield f"Full log: {program.name()} rehearse {enforce.run.arguments_with_seed} --log"
 
 
-def _row(label: str, cells: Sequence[str]) -> str:
+def _format_row(label: str, cells: Sequence[str]) -> str:
     if len(label) > LABEL_WIDTH:
         label = f"…{label[1 - LABEL_WIDTH :]}"
     return GAP.join((label.ljust(LABEL_WIDTH), *(cell.ljust(COLUMNS) for cell in cells)))
 
 
-def _bar(frames: Sequence[Frame], index: int, column_seconds: float) -> str:
+def _downtime_bar(frames: Sequence[Frame], index: int, column_seconds: float) -> str:
     """Return the text bar that shows when one machine was up or down.
 
     Each column shows the state at the midpoint of its time span. Two machines therefore appear down in the same column
@@ -100,6 +108,6 @@ def _bar(frames: Sequence[Frame], index: int, column_seconds: float) -> str:
     return bar
 
 
-def _result(run: Rehearsal) -> str:
+def _format_result(run: Rehearsal) -> str:
     took = format_seconds(run.simulated_seconds)
     return f"✖ failed after {took} (exit {run.exit})" if run.exit else f"✔ succeeded after {took}"

@@ -29,31 +29,36 @@ class NothingToRehearse(Exception):
     """The cluster has no supported control plane. The message gives the reason."""
 
 
-def blueprint(cluster: ManagementCluster, clock: Clock, asked: Parameters, run_parameters: dict[str, str]) -> Blueprint:
+def blueprint(
+    cluster: ManagementCluster, clock: Clock, target: Parameters, run_parameters: dict[str, str]
+) -> Blueprint:
     """Read the live cluster's pools and their measured timings, and return them as input for the simulator.
 
-    `run_parameters` holds the parameters for the simulated run, as text by name. Raises NothingToRehearse or an error
-    from guards.kube.errors.
+    `target` selects the Cluster, and `run_parameters` holds the parameters for the simulated run, as text by name.
+    Raises NothingToRehearse or an error from guards.kube.errors.
     """
-    everything = asked.model_copy(update={"scope": Scope.ALL, "enforce": False})
-    snapshot = Observer(cluster, clock, everything).poll()
-    labels = f"{CLUSTER_LABEL}={asked.cluster_name}"
-    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, asked.cluster_namespace, labels, _name_and_drain_timeout))
-    control_planes = [_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
+    whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
+    snapshot = Observer(cluster, clock, whole_cluster).poll()
+    labels = f"{CLUSTER_LABEL}={target.cluster_name}"
+    drain_timeouts = dict(cluster.list(MACHINE_DEPLOYMENT, target.cluster_namespace, labels, _name_and_drain_timeout))
+
+    control_planes = [_convert_pool(snapshot, pool) for pool in snapshot.pools_of(Scope.CONTROL_PLANE)]
     if not control_planes:
         raise NothingToRehearse(
-            f"Cluster {asked.cluster_name}: {snapshot.unsupported_control_plane or 'no control plane'}"
+            f"Cluster {target.cluster_name}: {snapshot.unsupported_control_plane or 'no control plane'}"
         )
     (control_plane,) = control_planes
+
     workers = []
     for live_pool in snapshot.pools_of(Scope.WORKERS):
         if live_pool.replicas:
-            pool = _pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
+            pool = _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
             workers.append(pool.model_copy(update={"name": distinct_name(pool.name, control_plane)}))
+
     (live_control_plane,) = snapshot.pools_of(Scope.CONTROL_PLANE)
     return Blueprint(
-        cluster=asked.cluster_name,
-        namespace=asked.cluster_namespace,
+        cluster=target.cluster_name,
+        namespace=target.cluster_namespace,
         version=patch_version(live_control_plane.version),
         control_plane=control_plane,
         workers=tuple(workers),
@@ -64,7 +69,8 @@ def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
     return text(deployment, "metadata", "name"), drain_timeout(deployment, served_at(deployment, MACHINE_DEPLOYMENT))
 
 
-def _pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = None) -> Pool:
+def _convert_pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = None) -> Pool:
+    """Return a live pool's size and strategy, with the timings measured during its last rollout."""
     usual = Usual(pace(snapshot.machines_in(live_pool)), Source.LAST_ROLL)
     surge = live_pool.strategy.max_surge
     unavailable = live_pool.strategy.max_unavailable
@@ -80,22 +86,22 @@ def _pool(snapshot: Snapshot, live_pool: LivePool, drain: timedelta | None = Non
     )
 
 
-def _deletion_time(live_pool: LivePool, usual: timedelta | None) -> timedelta | None:
+def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta | None:
     """Return the estimated time to delete one of the pool's machines, or None if it is unknown or implausibly short.
 
     The measured time can be too short for a control plane, because its provider starts deleting the next machine before
     the new one is Ready. A simulation with that time would wrongly show two machines down at once.
     """
-    if usual is not None and live_pool.scope is Scope.CONTROL_PLANE and usual < SHORTEST_DELETION:
+    if measured is not None and live_pool.scope is Scope.CONTROL_PLANE and measured < SHORTEST_DELETION:
         return None
-    return usual
+    return measured
 
 
-def parameters_of_runs(cluster: ManagementCluster, namespace: str, asked: Parameters) -> dict[str, str] | None:
+def parameters_of_runs(cluster: ManagementCluster, namespace: str, target: Parameters) -> dict[str, str] | None:
     """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read."""
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         settings = config_maps_in(cluster, namespace)
-        return dict(applied_values(template, asked.cluster_namespace, asked.cluster_name, settings))
+        return dict(applied_values(template, target.cluster_namespace, target.cluster_name, settings))
     except (Forbidden, NotFound, NotServed):
         return None

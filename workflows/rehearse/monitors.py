@@ -22,7 +22,7 @@ from workflows.rehearse.surroundings import Surroundings
 def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object) -> Monitor:
     """Start evaluating the run's health checks, and return the monitor that holds their results."""
     world = surroundings.world
-    evaluators = {check: partial(_outcome, surroundings, check) for check in decode(parameters.checks)}
+    evaluators = {check: partial(_evaluate_check, surroundings, check) for check in decode(parameters.checks)}
     monitor = Monitor(evaluators, world, world.resync)
 
     def evaluate_all() -> None:
@@ -30,7 +30,7 @@ def start_checks(surroundings: Surroundings, parameters: Parameters, pod: Object
             monitor.evaluate(check)
 
     if evaluators:
-        _repeat(world, pod, evaluate_all)
+        _repeat_while_running(world, pod, evaluate_all)
     return monitor
 
 
@@ -40,19 +40,19 @@ def start_workload_reads(surroundings: Surroundings, parameters: Parameters, pod
         return None
     world = surroundings.world
     monitor = WorkloadMonitor(surroundings.workload_sessions(parameters), parameters, world, world.resync)
-    _repeat(world, pod, monitor.refresh)
+    _repeat_while_running(world, pod, monitor.refresh)
     return monitor
 
 
-def _outcome(surroundings: Surroundings, check: Check) -> Outcome:
+def _evaluate_check(surroundings: Surroundings, check: Check) -> Outcome:
     failure = surroundings.why_failing(check)
     if failure:
         return Outcome(State.FAILING, failure)
     return Outcome(State.PASSING, "simulated")
 
 
-def _repeat(world: Simulation, pod: Object, action: Callable[[], None]) -> None:
+def _repeat_while_running(world: Simulation, pod: Object, action: Callable[[], None]) -> None:
     """Call the action now, and then at intervals for as long as the pod runs."""
     if pod["phase"] == "Running":
         action()
-        world.engine.after(INTERVAL.total_seconds(), partial(_repeat, world, pod, action))
+        world.engine.after(INTERVAL.total_seconds(), partial(_repeat_while_running, world, pod, action))

@@ -4,35 +4,24 @@ The input is a `Blueprint`, which describes the cluster's pools. The result is a
 commit has just been applied, and the parameters of the run that `play.perform` then starts.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import NamedTuple
 
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
 from guards.shared.check_specs import encode
 from guards.shared.hooks import Phase, hooks_of, parse_hooks
-from guards.shared.text import did_you_mean
-from guards.simulator.catalogue import FAULTS
-from guards.simulator.fault import Fault, Stage, newcomer
+from guards.simulator.fault import Stage, newcomer
 from guards.simulator.scenarios import SCENARIOS
 from guards.simulator.simulation import Simulation
-from guards.simulator.state import KUBEADM, SIDEROLABS
+from guards.simulator.state import SIDEROLABS
 from guards.simulator.world import START
 from workflows.rehearse.blueprint import EXAMPLE_SIZE, Blueprint, Pool
 from workflows.rehearse.play import Play, flags, may_remediate, run_parameters, scenario_play
+from workflows.rehearse.selection import Injection, find_fault, parse_fault, select_changed_pools
 from workflows.rehearse.surroundings import simulated_check
 
 EXAMPLE = Blueprint(cluster="homelab", control_plane=Pool(name="homelab-cp"), workers=(Pool(name="homelab-workers"),))
-BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
-"""For each rule ID, a simulated fault that triggers the rule. If several do, the first in FAULTS is used."""
-
-
-class Injection(NamedTuple):
-    """A fault and the pool into which it is injected."""
-
-    fault: Fault
-    pool: Pool
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,29 +33,26 @@ class Settings:
     api: str
 
 
-def _fault_of(name: str, noun: str = "fault", others: Iterable[str] = ()) -> Fault:
-    """Return the simulated fault with this name or rule ID.
-
-    If there is none, raise ValueError with a "did you mean" hint drawn from the fault names, rule IDs and `others`.
-    """
-    fault = FAULTS.get(name) or BY_RULE.get(name)
-    if fault is None:
-        hint = did_you_mean(name, (*others, *FAULTS, *BY_RULE))
-        raise ValueError(f"unknown {noun} {name!r}{hint}")
-    return fault
-
-
 def example_play(name: str, settings: Settings) -> Play:
     """Set up a scenario or a fault on the example cluster. Raises ValueError."""
     if name in SCENARIOS:
         return scenario_play(name, settings.seed, settings.api, settings.given)
-    fault = _fault_of(name, "scenario", SCENARIOS)
+
+    fault = find_fault(name, "scenario", SCENARIOS)
     control_plane = EXAMPLE.control_plane.model_copy(update={"replicas": fault.replicas or EXAMPLE_SIZE})
     cluster = EXAMPLE.model_copy(update={"control_plane": control_plane})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE.workers[0]
+
     arguments = " ".join((name, *flags(settings.given)))
     world, parameters = _set_up(cluster, [Injection(fault, pool)], [pool], settings)
-    return Play(fault.name, fault.description, arguments, settings.seed, world, parameters)
+    return Play(
+        name=fault.name,
+        summary=fault.description,
+        arguments=arguments,
+        seed=settings.seed,
+        simulation=world,
+        parameters=parameters,
+    )
 
 
 def commit_play(
@@ -77,9 +63,9 @@ def commit_play(
     All pools that the run covers are upgraded, or just the pool named by `only`. `source` holds the command-line flags
     with which the user selected the cluster.
     """
-    pools = _changed_pools(blueprint, settings.given.get("scope", ""), only)
-    injections = [_parse_fault(fault, blueprint, pools) for fault in faults]
-    summary = _summary(blueprint, pools, injections, settings.given)
+    pools = select_changed_pools(blueprint, settings.given.get("scope", ""), only)
+    injections = [parse_fault(fault, blueprint, pools) for fault in faults]
+    summary = _describe_rehearsal(blueprint, pools, injections, settings.given)
 
     arguments = list(source)
     if only:
@@ -88,26 +74,35 @@ def commit_play(
     arguments += flags(settings.given)
 
     world, parameters = _set_up(blueprint, injections, pools, settings)
-    return Play(blueprint.cluster, summary, " ".join(arguments), settings.seed, world, parameters)
+    return Play(
+        name=blueprint.cluster,
+        summary=summary,
+        arguments=" ".join(arguments),
+        seed=settings.seed,
+        simulation=world,
+        parameters=parameters,
+    )
 
 
-def _summary(
+def _describe_rehearsal(
     blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[Injection], overrides: Mapping[str, str]
 ) -> str:
+    """Return the title of the rehearsal: the changed pools, the faults, and what is assumed."""
     sizes = []
     for pool in sorted(pools, key=lambda pool: pool is not blueprint.control_plane):
         exemption = ", exempt" if pool.exempt else ""
         sizes.append(f"{pool.name} ({pool.replicas}{exemption})")
+
     summary = f"a commit replaces {', '.join(sizes)}"
     for fault, pool in injections:
         summary += f"; {fault.description} ({pool.name})"
     summary += _parameter_note(blueprint, injections, overrides)
     if overrides.get("enforce") != "false":
-        summary += _assumptions(blueprint)
+        summary += _describe_assumptions(blueprint)
     return summary
 
 
-def _assumptions(blueprint: Blueprint) -> str:
+def _describe_assumptions(blueprint: Blueprint) -> str:
     """Return the clauses that name what a rehearsal in enforce mode leaves out."""
     text = ""
     if blueprint.hooks:
@@ -122,56 +117,11 @@ def _assumptions(blueprint: Blueprint) -> str:
     return text
 
 
-def _parse_fault(text: str, blueprint: Blueprint, rolling: Sequence[Pool]) -> Injection:
-    """Parse `--fault NAME[@POOL]`, and choose the first pool that fits. Raises ValueError."""
-    name, _, where = text.partition("@")
-    fault = _fault_of(name)
-    targets = _pools_by_target(blueprint)
-    if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
-        raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
-    if where and where not in targets:
-        hint = did_you_mean(where, targets) or f", known: {', '.join(targets)}"
-        raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {where!r}{hint}")
-    in_scope = targets.get(fault.scope, blueprint.pools)
-    requested = targets.get(where, blueprint.pools)
-    possible = [pool for pool in in_scope if pool in requested]
-    if not possible:
-        raise ValueError(f"--fault {text}: applies to {fault.scope} only; use {name}@{fault.scope}")
-    target = next((pool for pool in possible if pool in rolling), None)
-    if target is None:
-        raise ValueError(f"--fault {text}: no machine of {possible[0].name} is replaced in this rehearsal")
-    if fault.replicas not in (0, target.replicas):
-        raise ValueError(
-            f"--fault {text}: needs a pool of {fault.replicas} machines, {target.name} has {target.replicas}"
-        )
-    return Injection(fault, target)
-
-
-def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
-    """Return each valid target of `--fault NAME@TARGET`, with the pools that it selects."""
-    scopes = {str(Scope.WORKERS): blueprint.workers, str(Scope.CONTROL_PLANE): (blueprint.control_plane,)}
-    return scopes | {pool.name: (pool,) for pool in blueprint.pools}
-
-
-def _changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
-    """Return the pools that the simulated commit changes: the one named by `only`, or else all pools in `scope`.
-
-    Raises ValueError if no pool has that name.
-    """
-    known = {pool.name: pool for pool in blueprint.pools}
-    if only is not None:
-        if only not in known:
-            hint = did_you_mean(only, known) or f", known: {', '.join(known)}"
-            raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{hint}")
-        return (known[only],)
-    return _pools_by_target(blueprint).get(scope, blueprint.pools)
-
-
 def _set_up(
     blueprint: Blueprint, injections: Sequence[Injection], pools: Sequence[Pool], settings: Settings
 ) -> tuple[Simulation, Parameters]:
     """Return a simulation with an upgrade of `pools` and the faults, and the parameters of its run."""
-    parameters = run_parameters(_parameters(blueprint, injections, settings.given))
+    parameters = run_parameters(_parameter_values(blueprint, injections, settings.given))
     world = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.api)
     for fault, pool in injections:
         fault.inject(Stage(world, world.pool(pool.name), parameters.stuck_after.total_seconds()))
@@ -201,7 +151,9 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
     return world
 
 
-def _parameters(blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]) -> dict[str, str]:
+def _parameter_values(
+    blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]
+) -> dict[str, str]:
     """Return the parameters of the simulated run.
 
     They start as the cluster's own parameters. Parameters that the injected faults need override those, and the user's
@@ -218,10 +170,13 @@ def _parameters(blueprint: Blueprint, injections: Sequence[Injection], overrides
         values["canary"] = blueprint.canary
     if blueprint.exempt:
         values["exempt"] = blueprint.exempt
+
     stable_for = blueprint.stable_for or {}
-    values["checks"] = encode(simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ())
+    checks = [simulated_check(key, stable_for.get(key, timedelta(0))) for key in blueprint.checks or ()]
+    values["checks"] = encode(checks)
     values["hooks"] = blueprint.hooks or ""
     values.pop("requiredConditions", None)  # the controllers that set them are not simulated
+
     for fault, pool in injections:
         if fault.remediates and values.get("maxRemediations", "0") == "0":
             values["maxRemediations"] = DEFAULT_REMEDIATIONS
@@ -232,8 +187,8 @@ def _parameters(blueprint: Blueprint, injections: Sequence[Injection], overrides
 
 def _parameter_note(blueprint: Blueprint, injections: Sequence[Injection], overrides: Mapping[str, str]) -> str:
     """Return a note on the run parameters that the faults change, or "" if they change none."""
-    without_faults = _parameters(blueprint, (), overrides)
-    with_faults = _parameters(blueprint, injections, overrides)
+    without_faults = _parameter_values(blueprint, (), overrides)
+    with_faults = _parameter_values(blueprint, injections, overrides)
     provider = with_faults.pop("controlPlaneProvider", None)  # `rehearse` has no flag for it
     changes = flags({name: value for name, value in with_faults.items() if without_faults.get(name) != value})
     if provider != blueprint.control_plane_provider:

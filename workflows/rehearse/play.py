@@ -24,6 +24,7 @@ RUN = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflo
 A run needs them to hold the Lease, which it must do to remediate or grant permits.
 """
 NODE = "management-1"
+"""The Node on which the simulated steps run. It belongs to no machine that is replaced."""
 STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 
 
@@ -50,13 +51,22 @@ def scenario_play(name: str, seed: int, api: str, overrides: Mapping[str, str]) 
     if name not in SCENARIOS:
         hint = did_you_mean(name, SCENARIOS) or f", known: {', '.join(SCENARIOS)}"
         raise ValueError(f"unknown scenario {name!r}{hint}")
+
     scenario = SCENARIOS[name]
     parameters = run_parameters({"clusterName": CLUSTER, **scenario.parameters, **overrides})
     simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
     if simulation.volume and parameters.enforce:
         parameters = parameters.model_copy(update={"checks": encode([STORAGE_CHECK])})
+
     arguments = " ".join((name, *flags(overrides)))
-    return Play(name, scenario.summary, arguments, seed, simulation, parameters)
+    return Play(
+        name=name,
+        summary=scenario.summary,
+        arguments=arguments,
+        seed=seed,
+        simulation=simulation,
+        parameters=parameters,
+    )
 
 
 def run_parameters(values: Mapping[str, str]) -> Parameters:
@@ -78,22 +88,24 @@ def may_remediate(parameters: Parameters) -> bool:
     return parameters.max_remediations > 0
 
 
-def perform(play: Play) -> Rehearsal:
+def perform(prepared: Play) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
-    simulation = play.simulation
+    simulation = prepared.simulation
     began = simulation.engine.seconds
     peaks = _track_peaks(simulation)
     recorder = FrameRecorder(simulation)
-    workflow = Workflow(Surroundings(simulation), play.parameters)
+
+    workflow = Workflow(Surroundings(simulation), prepared.parameters)
     result = workflow.run()
+
     volume = simulation.volume
     return Rehearsal(
-        scenario=play.name,
-        summary=play.summary,
-        arguments=play.arguments,
-        seed=play.seed,
+        scenario=prepared.name,
+        summary=prepared.summary,
+        arguments=prepared.arguments,
+        seed=prepared.seed,
         api=simulation.api,
-        enforce=play.parameters.enforce,
+        enforce=prepared.parameters.enforce,
         exit=int(result.exit),
         decision=workflow.decision,
         sentence=result.sentence,

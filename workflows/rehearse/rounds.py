@@ -34,6 +34,10 @@ T = TypeVar("T")
 Process = Generator[float, None, T]
 """A simulated process: a generator that yields the number of seconds to sleep."""
 
+# How long a round's pod, and all rounds, may go on after the supervising step has ended. Any longer is a bug.
+_MAX_POD_OVERRUN_SECONDS = 120
+_MAX_ROUNDS_OVERRUN_SECONDS = 4000
+
 _HOOKS_BEFORE = {Stage.REPLACE: (Phase.BEFORE_ROLLOUT, Phase.BEFORE_MACHINE), Stage.AVAILABLE: (Phase.AFTER_MACHINE,)}
 """The phases whose hooks run before each of a round's pods."""
 
@@ -57,6 +61,7 @@ class _OnePoll:
 
     cluster: Simulation
     step: Object
+    """The Workflow node of the supervising step."""
     slept: float = 0.0
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
@@ -73,7 +78,7 @@ class _OnePoll:
             raise _StillWaiting
         # The step has ended, so the Lease stays as it is. Advance only this pod's clock, until the pod notices that.
         self.slept += seconds
-        assert self.slept < 120, "the pod outlives its step"
+        assert self.slept < _MAX_POD_OVERRUN_SECONDS, "the pod outlives its step"
 
 
 class Rounds(ABC):
@@ -91,21 +96,24 @@ class Rounds(ABC):
         """Store the Workflow with its nodes in the simulated cluster."""
 
     @abstractmethod
-    def _hook(self, group: Object, place: int, phase: Phase, name: str, values: dict[str, str]) -> Process[str | None]:
+    def _run_hook(
+        self, group: Object, step_index: int, phase: Phase, name: str, values: dict[str, str]
+    ) -> Process[str | None]:
         """Run the pods of one hook. Return its result, or None if it fails."""
 
-    def _in_order(self, phase: Phase, names: list[str]) -> list[str]:
+    def _order_hooks(self, phase: Phase, names: list[str]) -> list[str]:
         """Return the hooks of a call in the order in which the WorkflowTemplate runs them."""
         return names
 
     def _start_rounds(self, group: Object, step: Object, scope: str) -> Object:
         """Start the rounds beside a supervising step, and return their node."""
-        rounds = self._node(group, ROUNDS, "Steps", ROUNDS, 1, id=group["id"], scope=scope)
-        self._drive(self._sequence(rounds, step, {"sequence": group["id"], "scope": scope}))
+        rounds = self._add_node(group, ROUNDS, kind="Steps", template=ROUNDS, step_index=1, id=group["id"], scope=scope)
+        self._drive(self._run_rounds(rounds, step, {"sequence": group["id"], "scope": scope}))
         return rounds
 
     def _await_rounds(self, rounds: Object) -> None:
-        until = self.cluster.engine.seconds + 4000
+        """Advance the simulation until the node of the rounds has ended."""
+        until = self.cluster.engine.seconds + _MAX_ROUNDS_OVERRUN_SECONDS
         while rounds["phase"] == "Running":
             assert self.cluster.engine.seconds < until, "the rounds never end"
             self.cluster.advance(2)
@@ -118,44 +126,58 @@ class Rounds(ABC):
         if seconds is not None:
             self.cluster.engine.after(seconds, partial(self._drive, process))
 
-    def _sequence(self, rounds: Object, step: Object, inputs: dict[str, str]) -> Process[None]:
-        """Run the rounds as one long batch."""
-        following = ""
-        for position in count(1):
-            if not following:
-                outputs = yield from self._pod(rounds, step, NEXT, position, round="0", **inputs)
-                following = (outputs or {}).get(ROUND) or NO_ROUND
-            if following == NO_ROUND:
-                break
-            node = self._node(rounds, ROUND, "Steps", ROUND, position)
-            fields = dict(zip(FIELDS, following.split(SEPARATOR), strict=True))
-            following = yield from self._machine(node, step, fields, inputs)
-            self._end(node, bool(following))
-        self._end(rounds, True)
+    def _run_rounds(self, rounds: Object, step: Object, inputs: dict[str, str]) -> Process[None]:
+        """Run one round after another, until a pod reports that there are no more.
 
-    def _machine(self, parent: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]) -> Process[str]:
+        A successful round names its successor. At the start and after a failed round, a separate pod finds the next
+        round.
+        """
+        next_round = ""
+        for position in count(1):
+            if not next_round:
+                outputs = yield from self._run_round_pod(
+                    rounds, step, template=NEXT, step_index=position, round="0", **inputs
+                )
+                next_round = (outputs or {}).get(ROUND) or NO_ROUND
+            if next_round == NO_ROUND:
+                break
+
+            node = self._add_node(rounds, ROUND, kind="Steps", template=ROUND, step_index=position)
+            fields = dict(zip(FIELDS, next_round.split(SEPARATOR), strict=True))
+            next_round = yield from self._run_machine_round(node, step, fields, inputs)
+            self._end_node(node, ok=bool(next_round))
+        self._end_node(rounds, ok=True)
+
+    def _run_machine_round(
+        self, parent: Object, step: Object, fields: dict[str, str], inputs: dict[str, str]
+    ) -> Process[str]:
         """Run a machine's hooks and pods. Return the following round, or "" if one of them fails."""
-        node = self._node(parent, MACHINE, "Steps", MACHINE, 0, **fields)
+        node = self._add_node(parent, MACHINE, kind="Steps", template=MACHINE, step_index=0, **fields)
         outputs = fields
         for stage, phases in _HOOKS_BEFORE.items():
             for phase in phases:
                 call = outputs.get(phase.template)
-                if call and not (yield from self._hooks(node, phase, call)):
+                if call and not (yield from self._run_hooks(node, phase, call)):
                     outputs = {}  # a failed hook skips the rest of the round
             if outputs and ROUND not in outputs:  # a pod that names the following round has ended this one
-                pod = self._pod(node, step, STAGE, 0, round=fields[NUMBER], stage=stage.value, **inputs)
+                pod = self._run_round_pod(
+                    node, step, template=STAGE, step_index=0, round=fields[NUMBER], stage=stage.value, **inputs
+                )
                 outputs = (yield from pod) or {}
-        self._end(node, bool(outputs))
+        self._end_node(node, ok=bool(outputs))
         return outputs[ROUND] if outputs else ""
 
-    def _pod(
-        self, parent: Object, step: Object, template: str, place: int, **inputs: str
+    def _run_round_pod(
+        self, parent: Object, step: Object, template: str, step_index: int, **inputs: str
     ) -> Process[dict[str, str] | None]:
         """Run a pod that follows a round. Return its outputs, or None if it fails."""
-        node = self._node(parent, inputs.get("stage", template), "Pod", template, place)
+        node = self._add_node(
+            parent, inputs.get("stage", template), kind="Pod", template=template, step_index=step_index
+        )
         identity = {"cluster_name", "cluster_namespace", "workflow_name", "workflow_namespace", "workflow_uid"}
         run_identity = self.parameters.model_dump(include=identity)
         parameters = RoundParameters.model_validate({**run_identity, **inputs, "chained": True})
+
         yield self.latency / 2
         began = self.cluster.engine.seconds
         while True:
@@ -165,12 +187,13 @@ class Rounds(ABC):
                 result = run_round(cast("ManagementCluster", poll), cast("Clock", poll), journal, parameters)
                 break
             except _StillWaiting:
-                yield from self._until_rounds_change(step, began)
+                yield from self._sleep_until_rounds_change(step, began)
+
         yield poll.slept + self.latency / 2
-        self._end(node, result.exit == 0, outputs=node_parameters(journal.values), message=result.sentence)
+        self._end_node(node, ok=result.exit == 0, outputs=node_parameters(journal.values), message=result.sentence)
         return None if result.exit else journal.values
 
-    def _until_rounds_change(self, step: Object, began: float) -> Process[None]:
+    def _sleep_until_rounds_change(self, step: Object, began: float) -> Process[None]:
         """Sleep through the polls that would show a pod nothing new, because parsing the whole Lease is slow."""
         before = self._stored_rounds()
         while step["phase"] == "Running" and self._stored_rounds() == before:
@@ -182,32 +205,35 @@ class Rounds(ABC):
         return min(max(waited / 10, 2), 20)
 
     def _stored_rounds(self) -> object:
+        """Return the run and its rounds as the Lease stores them, only to detect a change."""
         lease = self.cluster.find("Lease", lease_name(self.parameters.cluster_name))
         progress = json.loads(lease.annotations.get(PROGRESS, "{}")) if lease else {}
         return progress.get("run"), progress.get("memory", {}).get("rounds")
 
-    def _hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:
+    def _run_hooks(self, parent: Object, phase: Phase, call: str) -> Process[bool]:
         """Run the hooks of one phase, and return whether the round goes on."""
-        group = self._node(parent, phase.template, "Steps", phase.template, call=call)
+        group = self._add_node(parent, phase.template, kind="Steps", template=phase.template, call=call)
         values = decode_call(call)
         results = {}
-        for place, name in enumerate(self._in_order(phase, list(values))):
-            retry = self._node(group, name, "Retry", phase.template_of(name), place)
-            result = yield from self._hook(group, place, phase, name, values[name])
-            self._end(retry, result is not None)
+        for step_index, name in enumerate(self._order_hooks(phase, list(values))):
+            retry = self._add_node(group, name, kind="Retry", template=phase.template_of(name), step_index=step_index)
+            result = yield from self._run_hook(group, step_index, phase, name, values[name])
+            self._end_node(retry, ok=result is not None)
             if result is None and phase is not Phase.AFTER_ROLLOUT:
-                self._end(group, False)
+                self._end_node(group, ok=False)
                 return False
             results[name] = result if result and phase is Phase.BEFORE_MACHINE else ""
-        self._end(group, True, outputs=node_parameters(results))
+        self._end_node(group, ok=True, outputs=node_parameters(results))
         return True
 
-    def _node(self, parent: Object, step: str, kind: str, template: str, place: int = 0, **inputs: str) -> Object:
-        """Add a running node to the Workflow. `place` is the index of its step group in the parent."""
+    def _add_node(
+        self, parent: Object, step: str, kind: str, template: str, step_index: int = 0, **inputs: str
+    ) -> Object:
+        """Add a running node to the Workflow. `step_index` is the index of its step group in the parent."""
         node_id = str(len(self.nodes))
         self.nodes[node_id] = {
             "id": node_id,
-            "name": f"{parent['name']}[{place}].{step}",
+            "name": f"{parent['name']}[{step_index}].{step}",
             "boundaryID": parent["id"],
             "type": kind,
             "templateName": template,
@@ -218,6 +244,7 @@ class Rounds(ABC):
         self.publish()
         return self.nodes[node_id]
 
-    def _end(self, node: Object, ok: bool, **fields: object) -> None:
+    def _end_node(self, node: Object, ok: bool, **fields: object) -> None:
+        """Mark the node as Succeeded or Failed, and set further fields such as its outputs."""
         node.update(phase="Succeeded" if ok else "Failed", **fields)
         self.publish()

@@ -17,6 +17,7 @@ def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" 
     """Print the rehearsal. With `log`, print every log line instead of one row per machine."""
     if output not in OUTPUTS:
         raise ValueError(f"output {output!r} is not one of {', '.join(OUTPUTS)}")
+
     if output == "json":
         print(rehearsal.model_dump_json(by_alias=True, indent=2))
     elif output == "yaml":
@@ -34,7 +35,7 @@ def show(rehearsal: Rehearsal, output: str = "table", console: "Console | None" 
 def timeline(rehearsal: Rehearsal) -> str:
     """The timeline as plain text, one line per change: elapsed time, step, text."""
     copies = f"fewest copies of the data: {rehearsal.copies}\n" if rehearsal.copies else ""
-    return log_text(rehearsal.lines) + copies + _summary(rehearsal)
+    return log_text(rehearsal.lines) + copies + _format_footer(rehearsal)
 
 
 def log_text(lines: list[Line]) -> str:
@@ -46,7 +47,8 @@ def _elapsed_time(line: Line) -> str:
     return f"+{minutes // 60}:{minutes % 60:02}:{seconds:02}"
 
 
-def _summary(rehearsal: Rehearsal) -> str:
+def _format_footer(rehearsal: Rehearsal) -> str:
+    """Return the lines below the log: the exit code, the peaks, and the command that repeats the rehearsal."""
     worst = "; ".join(
         f"{scope}: deleting {counts.deleting}, notReady {counts.not_ready}, out of service {counts.down}"
         for scope, counts in rehearsal.worst.items()
@@ -69,6 +71,7 @@ def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
 
 
 def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
+    """Print every log line, in colour on a terminal and as plain text elsewhere."""
     from rich.console import Console
     from rich.text import Text
 
@@ -76,15 +79,16 @@ def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
     if not console.is_terminal:
         console.file.write(timeline(rehearsal))
         return
+
     for line in rehearsal.lines:
         row = Text.assemble(
-            (_elapsed_time(line), "dim"), "  ", (f"{line.step:<13}", "cyan"), "  ", (line.text, _style(line))
+            (_elapsed_time(line), "dim"), "  ", (f"{line.step:<13}", "cyan"), "  ", (line.text, _line_style(line))
         )
         console.print(row, soft_wrap=True)
-    console.print(Text(_summary(rehearsal).rstrip(), style="bold"), soft_wrap=True)
+    console.print(Text(_format_footer(rehearsal).rstrip(), style="bold"), soft_wrap=True)
 
 
-def _style(line: Line) -> str:
+def _line_style(line: Line) -> str:
     if isinstance(line.event, Ended):
         return "bold red" if line.event.exit else "bold green"
     return "yellow" if line.event else ""

@@ -55,7 +55,7 @@ class FrameRecorder:
         self._simulation = simulation
         self._slots: dict[str, Slot] = {}
         for machine in simulation.machines():
-            self._slots[machine.server] = Slot(machine.pool.scope, machine.name, machine.name)
+            self._slots[machine.server] = Slot(scope=machine.pool.scope, original=machine.name, latest=machine.name)
         self._began = simulation.engine.seconds
         self._frames = [Frame(0.0, tuple(self._slots.values()))]
         simulation.each_event.append(self._record_change)
@@ -78,7 +78,8 @@ class FrameRecorder:
 
 
 def _update_slot(slot: Slot, machine: MachineRecord | None, now: float) -> Slot:
-    state = _state(machine)
+    """Return the server's new state. `machine` is the Machine that occupies it now, if any."""
+    state = _describe_state(machine)
     name = machine.name if machine else slot.latest
     if (state, name) == (slot.state, slot.latest):
         return slot
@@ -90,7 +91,7 @@ def _update_slot(slot: Slot, machine: MachineRecord | None, now: float) -> Slot:
     return replace(updated, down_at=down_at, since=now, past_downtime=slot.down(now))
 
 
-def _state(machine: MachineRecord | None) -> str:
+def _describe_state(machine: MachineRecord | None) -> str:
     if machine is None:
         return "empty"
     if machine.serving:
@@ -107,9 +108,11 @@ def worst(frames: Iterable[Frame], scope: str = "") -> tuple[int, float]:
 
     `scope` is `control-plane`, `workers`, or empty for the whole cluster.
     """
-    seconds: dict[int, float] = {0: 0.0}
-    for frame, following in pairwise(frames):
+    seconds_by_count: dict[int, float] = {0: 0.0}
+    for frame, next_frame in pairwise(frames):
         down = sum(slot.state != READY and scope in ("", slot.scope) for slot in frame.slots)
-        seconds[down] = seconds.get(down, 0.0) + following.at - frame.at
-    most = max(down for down, lasted in seconds.items() if lasted or not down)
-    return most, seconds[most]
+        seconds_by_count[down] = seconds_by_count.get(down, 0.0) + next_frame.at - frame.at
+
+    # A count that lasted no time at all is not a peak.
+    peak = max(down for down, duration in seconds_by_count.items() if duration or not down)
+    return peak, seconds_by_count[peak]

@@ -12,6 +12,7 @@ from workflows.yamls.plain import dump
 from workflows.yamls.reading import NotYaml
 
 MARK = "# A cluster for rehearsals"
+"""The text with which every snapshot file begins. Only such a file may be overwritten."""
 HEAD = f"""\
 {MARK}: capi-rollout rehearse --snapshot {{path}}
 # Pools, machine start and deletion times, and run parameters. Contains no secrets.
@@ -52,6 +53,7 @@ def load(path: Path) -> Blueprint:
         raise BadSnapshot(f"{path}:{error.place.line}: not YAML: {error}") from error
     except OverLimit as error:
         raise BadSnapshot(f"{path}:{error.place.line}: {error}") from error
+
     if len(documents) != 1:
         raise BadSnapshot(f"{path}: {len(documents)} documents, expected one with the keys cluster and controlPlane")
     try:

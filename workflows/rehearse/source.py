@@ -24,6 +24,7 @@ class Source:
     """The command-line options that select the cluster to rehearse."""
 
     which: Which
+    """The options that all commands share: the config file, the kubeconfig and the run parameters."""
     from_cluster: bool
     snapshot: Path | None
 
@@ -52,11 +53,13 @@ class Source:
             return self._from_snapshot(self.snapshot)
         if self.from_cluster:
             return self._from_live_cluster()
-        if self.which.site is None and not SITE.exists() and "clusterName" not in self.which.given:
+        has_config = self.which.site is not None or SITE.exists()
+        if not has_config and "clusterName" not in self.which.given:
             return EXAMPLE
         return self._from_config()
 
     def _from_snapshot(self, path: Path) -> Blueprint:
+        """Load the snapshot file. Raise Problem if another option selects a different source or cluster."""
         if self.which.site or self.from_cluster:
             raise Problem(
                 Exit.USAGE, "--snapshot cannot be combined with another source. Next: omit --site and --from-cluster"
@@ -64,8 +67,9 @@ class Source:
         try:
             saved = snapshots.load(path)
         except snapshots.BadSnapshot as error:
-            again = "fix it, or create a new one with --from-cluster --save"
-            raise Problem(Exit.USAGE, f"{error}. Next: {again}") from error
+            advice = "fix it, or create a new one with --from-cluster --save"
+            raise Problem(Exit.USAGE, f"{error}. Next: {advice}") from error
+
         identity = {"clusterName": saved.cluster, "clusterNamespace": saved.namespace}
         if any(self.which.given.get(name, value) != value for name, value in identity.items()):
             raise Problem(
@@ -74,44 +78,47 @@ class Source:
         return saved
 
     def _from_live_cluster(self) -> Blueprint:
+        """Read the pools from the management cluster, and the run parameters from its WorkflowTemplate."""
         target = self.which.target()
         with self.which.connected() as client:
             client.served_version(CLUSTER)  # fail at once if the API is unreachable, instead of retrying
             try:
                 values = live.parameters_of_runs(client, target.namespace, target.parameters)
                 if values is None:
-                    values = self._defaults(target)
+                    values = self._parameters_from_config(target)
                 return live.blueprint(client, client, target.parameters, values)
             except live.NothingToRehearse as error:
                 raise Problem(Exit.REFUSED, f"{error}. Next: kubectl get {CLUSTERS} -A") from error
             except BadInput as error:
                 raise Problem(error.exit, f"WorkflowTemplate in {target.namespace}: {error}") from error
 
-    def _defaults(self, target: Target) -> dict[str, str]:
+    def _parameters_from_config(self, target: Target) -> dict[str, str]:
         """Return the config file's run parameters, as a fallback when the WorkflowTemplate cannot be read."""
-        site = self._site()
-        asked = target.parameters
+        site = self._load_site_if_any()
+        selection = target.parameters
         origin = f"the parameters in {self.which.site or SITE}" if site else "the default parameters"
         say(f"no readable WorkflowTemplate in namespace {target.namespace}; using {origin}")
-        return blueprint.defaults_of(site, asked.cluster_namespace, asked.cluster_name) if site else {}
+        return blueprint.defaults_of(site, selection.cluster_namespace, selection.cluster_name) if site else {}
 
-    def _site(self) -> Site | None:
+    def _load_site_if_any(self) -> Site | None:
         return load_site(self.which.site or SITE) if self.which.site or SITE.exists() else None
 
     def _from_config(self) -> Blueprint:
         """Return the cluster as the config file describes it, and print the pool sizes that had to be assumed."""
         parameters = self.which.target().parameters
-        wanted = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
-        site = self._site()
+        key = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
+        site = self._load_site_if_any()
         if site is None:
-            raise Problem(Exit.USAGE, f"no config file describes {wanted}. {NEXT}")
+            raise Problem(Exit.USAGE, f"no config file describes {key}. {NEXT}")
+
         path = self.which.site or SITE
-        listed = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
-        cluster = listed.get(wanted)
+        clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
+        cluster = clusters.get(key)
         if cluster is None:
-            hint = did_you_mean(wanted, listed) or "."
-            raise Problem(Exit.USAGE, f"{path} has no cluster {wanted}{hint} {NEXT}, or correct --cluster")
-        described, assumed = blueprint.of_site(site, cluster)
+            hint = did_you_mean(key, clusters) or "."
+            raise Problem(Exit.USAGE, f"{path} has no cluster {key}{hint} {NEXT}, or correct --cluster")
+
+        configured, assumed = blueprint.of_site(site, cluster)
         if assumed:
             say(f"{path} does not list the pools of {cluster.name}; assuming {', '.join(assumed)}. {NEXT}")
-        return described
+        return configured

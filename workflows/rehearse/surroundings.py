@@ -24,10 +24,13 @@ class Attempt:
 
 
 class Surroundings:
-    """The surroundings of a rehearsal: nothing is executed, hooks succeed, and checks pass unless storage rebuilds."""
+    """The default environment of a simulated run.
+
+    Hooks succeed without being executed, and health checks pass unless a simulated volume is rebuilding.
+    """
 
     approves_after: timedelta | None = timedelta(minutes=5)
-    """None if nobody approves."""
+    """How long the simulated operator takes to approve, or None if nobody approves."""
 
     def __init__(self, world: Simulation) -> None:
         self.world = world
@@ -53,11 +56,14 @@ class Surroundings:
         return sessions_of(parameters, Tools().secrets)
 
     def last_change(self) -> float:
-        """Return the simulated second of the latest planned change, before which no hold counts as endless."""
+        """Return the simulated second at which the last scheduled fault begins or ends.
+
+        A run is not declared stuck before then, because a failing check may still recover, for example.
+        """
         return 0.0
 
 
 def simulated_check(key: str, stable_for: timedelta) -> Check:
-    """Return a check with this `Check.key`. Its source is never asked."""
+    """Return a check for a key such as `ceph` or `ceph of workers/gpu`. Its placeholder source is never queried."""
     name, _, pool = key.partition(" of ")
     return Check(name, int(stable_for.total_seconds()), PrometheusCheck("simulated", "simulated"), pool)

@@ -61,11 +61,13 @@ def report(
             run_data = remains(reader(client, target), run or "")
         except NothingLeft as error:
             raise Problem(Exit.REFUSED, str(error)) from error
+
         # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
         log = None
         if output is Form.TEXT or everything:
             log = hook_log(client, run_data.situation.namespace, read_run(run_data.workflow))
         document = compose(run_data, log)
+
     if output is Form.JSON:
         return emit(document.model_dump(mode="json", by_alias=True), Output.JSON, table="", name="")
     if output is Form.HTML:

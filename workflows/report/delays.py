@@ -27,6 +27,7 @@ TURN_RULES = ("order", "quorum", "budget", "replacement", "scope", "hook")
 """The rules by which a machine waits for its turn. They accompany every other wait, so they explain the least."""
 UNUSED_PERMIT_RULES = ("back-off", "unused-permit")
 HOLD_RULES = {*GATE, *PRECONDITIONS, "window", "paused", "hold", "in-place", "required-condition", "G4"}
+"""The rules that name a specific cause for a wait."""
 UNEXPLAINED = Finding("", "the run recorded no reason")
 
 Period = tuple[datetime, datetime]
@@ -47,12 +48,12 @@ def delays(
     `queued` and `hooks` are the periods in which the run waited for the fleet's semaphore, and in which hooks ran.
     """
     began, ended = run
-    reasons = _reasons(events)
-    explained = list(_replacement_periods(slots))
-    explained += [(delay.since, delay.until) for delay in queued]
+    reasons = _reason_timeline(events)
+    covered_periods = list(_replacement_periods(slots))
+    covered_periods += [(delay.since, delay.until) for delay in queued]
 
     waits = list(queued)
-    for since, until in _uncovered_periods(explained, began, ended):
+    for since, until in _uncovered_periods(covered_periods, began, ended):
         waits += _split_by_rule(since, until, reasons, hooks)
 
     costly = []
@@ -64,8 +65,10 @@ def delays(
 
 
 def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
+    """Yield the periods in which a machine was being replaced or updated in place."""
     for slot in slots:
-        # A machine that is updated in place comes back. One that stays down must not hide the waits that it causes.
+        # A machine that was DOWN and came back may have been updated in place, so its downtime counts as progress.
+        # If it stayed down, its downtime does not count, or the waits that it caused would vanish from the report.
         came_back = slot.is_ready and slot.was == slot.now
         for span in slot.away:
             if came_back or span.state is not State.DOWN:
@@ -73,6 +76,7 @@ def _replacement_periods(slots: Iterable[Slot]) -> Iterator[Period]:
 
 
 def _uncovered_periods(periods: Iterable[Period], began: datetime, ended: datetime) -> Iterator[Period]:
+    """Yield the gaps between `began` and `ended` that none of the periods covers."""
     covered_until = began
     for since, until in sorted([*periods, (ended, ended)]):
         if since > covered_until:
@@ -80,7 +84,7 @@ def _uncovered_periods(periods: Iterable[Period], began: datetime, ended: dateti
         covered_until = max(covered_until, until)
 
 
-def _reasons(events: Iterable[Event]) -> list[_Reason]:
+def _reason_timeline(events: Iterable[Event]) -> list[_Reason]:
     """Return what held the rollout from each time on. Of several holds, it is the one that began last.
 
     A run logs when a hold begins, but not when it ends. So a hold lasts until a machine may go, and a soak time until
@@ -91,7 +95,8 @@ def _reasons(events: Iterable[Event]) -> list[_Reason]:
     fallback = UNEXPLAINED
     for event in events:
         if isinstance(event, ReplacementChanged):
-            holds = [hold for hold in holds if not event.open and hold.rule != "soak"]
+            # The start of a replacement ends every hold, and its completion ends the soak time.
+            holds = [] if event.open else [hold for hold in holds if hold.rule != "soak"]
         elif not isinstance(event, Reported | PermitChanged):
             continue
         elif event.finding.rule in PROGRESS_RULES:
@@ -145,5 +150,5 @@ def _finding_at(instant: datetime, reasons: Sequence[_Reason]) -> Finding:
 
 
 def _first_clause(finding: Finding) -> str:
-    """Return a finding's first clause. The advice that follows it is out of date."""
+    """Return a finding's subject and first clause, without the advice, which is outdated once the run has ended."""
     return ": ".join(filter(None, (finding.subject, *clauses(finding.text)[:1])))

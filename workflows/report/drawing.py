@@ -32,6 +32,8 @@ CLASSES = {
 
 @dataclass(frozen=True, slots=True)
 class _Axis:
+    """The time axis, from the start of the run to its end."""
+
     since: datetime
     until: datetime
 
@@ -65,37 +67,45 @@ def drawing(report: Report, slots: Sequence[Slot], waits: Sequence[Wait]) -> str
     axis = _Axis(report.began_at, report.ended_at)
     labels = "".join(f'<time style="left:{x}%">{label}</time>' for x, label in axis.ticks())
     parts = [f'<div class="lane"><span></span><div class="track">{labels}</div><span></span></div>']
+
     for scope, slots_in_scope in groupby(slots, key=lambda slot: slot.scope):
         parts.append(f'<div class="group">{escape(scope)}</div>')
         for slot in slots_in_scope:
             bars = [_span_bar(axis, span) for span in slot.spans]
-            parts.append(_lane(axis, _label(slot), bars, slot.down, _trouble(report, slot)))
+            parts.append(
+                _render_lane(axis, _lane_label(slot), bars, duration=slot.down, problem=_describe_problem(report, slot))
+            )
+
     if waits:
         parts.append('<div class="group">waits</div>')
     for wait in waits:
-        bars = [_bar(axis, "waiting", delay.since, delay.until, delay.what) for delay in wait.delays]
-        parts.append(_lane(axis, wait.delays[0].rule or wait.delays[0].what, bars, wait.time))
-    return f"<figure>{''.join(parts)}<figcaption>{_legend(slots, waits)}</figcaption></figure>"
+        bars = [_render_bar(axis, "waiting", delay.since, delay.until, delay.what) for delay in wait.delays]
+        first_delay = wait.delays[0]
+        parts.append(_render_lane(axis, first_delay.rule or first_delay.what, bars, duration=wait.time))
+
+    return f"<figure>{''.join(parts)}<figcaption>{_render_legend(slots, waits)}</figcaption></figure>"
 
 
-def _legend(slots: Sequence[Slot], waits: Sequence[Wait]) -> str:
-    drawn: set[State] = set()
+def _render_legend(slots: Sequence[Slot], waits: Sequence[Wait]) -> str:
+    drawn_states: set[State] = set()
     for slot in slots:
-        drawn.update(span.state for span in slot.spans)
-    kinds = [(kind, str(state)) for state, kind in CLASSES.items() if state in drawn]
+        drawn_states.update(span.state for span in slot.spans)
+    entries = [(css_class, str(state)) for state, css_class in CLASSES.items() if state in drawn_states]
     if waits:
-        kinds.append(("waiting", "no machine is being replaced"))
-    return "".join(f'<span><i class="{kind}"></i>{name}</span>' for kind, name in kinds) + "<span>Times are UTC</span>"
+        entries.append(("waiting", "no machine is being replaced"))
+    spans = [f'<span><i class="{css_class}"></i>{name}</span>' for css_class, name in entries]
+    return "".join(spans) + "<span>Times are UTC</span>"
 
 
-def _lane(axis: _Axis, name: str, bars: Iterable[str], time: timedelta, trouble: str = "") -> str:
+def _render_lane(axis: _Axis, name: str, bars: Iterable[str], duration: timedelta, problem: str = "") -> str:
+    """Return one row of the timeline: its label, its bars over the grid lines, and its total duration."""
     grid = "".join(f'<hr style="left:{x}%">' for x, _ in axis.ticks())
     track = f'<div class="track">{grid}{"".join(bars)}</div>'
-    label = f"{escape(name)} <b>✖ {trouble}</b>" if trouble else escape(name)
-    return f'<div class="lane"><span>{label}</span>{track}<span>{about(time)}</span></div>'
+    label = f"{escape(name)} <b>✖ {problem}</b>" if problem else escape(name)
+    return f'<div class="lane"><span>{label}</span>{track}<span>{about(duration)}</span></div>'
 
 
-def _trouble(report: Report, slot: Slot) -> str:
+def _describe_problem(report: Report, slot: Slot) -> str:
     """Return what was wrong with the replica when the run failed, or ""."""
     if report.run.exit and not slot.is_ready:
         return str(slot.spans[-1].state)
@@ -105,7 +115,7 @@ def _trouble(report: Report, slot: Slot) -> str:
     return ""
 
 
-def _label(slot: Slot) -> str:
+def _lane_label(slot: Slot) -> str:
     """Return a lane's label, "OLD MACHINE → SUFFIX".
 
     The new machine appears only by its suffix, because it shares the old one's prefix.
@@ -116,10 +126,10 @@ def _label(slot: Slot) -> str:
 
 def _span_bar(axis: _Axis, span: Span) -> str:
     reason = f": {span.waits_for}" if span.waits_for else ""
-    return _bar(axis, CLASSES[span.state], span.since, span.until, f"{span.machine} {span.state}{reason}")
+    return _render_bar(axis, CLASSES[span.state], span.since, span.until, f"{span.machine} {span.state}{reason}")
 
 
-def _bar(axis: _Axis, kind: str, since: datetime, until: datetime, description: str) -> str:
+def _render_bar(axis: _Axis, css_class: str, since: datetime, until: datetime, description: str) -> str:
     tooltip = f"{description}, {about(until - since)} from {since:%H:%M:%S}"
     box = f"left:{axis.x(since)}%;width:{axis.x(until) - axis.x(since):.2f}%"
-    return f'<i class="{kind}" style="{box}" title="{escape(tooltip)}"></i>'
+    return f'<i class="{css_class}" style="{box}" title="{escape(tooltip)}"></i>'

@@ -23,6 +23,7 @@ def markdown(report: Report, *, everything: bool = False) -> Iterator[str]:
 
 
 def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
+    """Yield the lines of each paragraph, code block, table and list. `everything` is the flag `--all`."""
     yield [_escape(summary.verdict(report))]
     yield [f"Run `{report.run.name}`, {summary.started(report)}. {summary.when(report)}."]
 

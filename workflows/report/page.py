@@ -16,15 +16,15 @@ POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 
 
 def page(report: Report, *, everything: bool = False) -> str:
-    """Return the page. It always has the list of every event, which `everything` unfolds."""
+    """Return the HTML page. It always lists every event, but that list starts collapsed unless `everything` is true."""
     slots = summary.machines(report, everything=everything)
     body = [
-        *_head(report, everything=everything),
-        *_timeline(report, slots),
-        *_notices(report),
-        *_machines(slots),
-        *_events(summary.events(report), unfolded=everything),
-        *_log(report.log),
+        *_header_section(report, everything=everything),
+        *_timeline_section(report, slots),
+        *_notices_section(report),
+        *_machines_section(slots),
+        *_events_section(summary.events(report), unfolded=everything),
+        *_log_section(report.log),
     ]
     title = f"{report.namespace}/{report.cluster}: {report.run.name}"
     return (
@@ -37,30 +37,35 @@ def page(report: Report, *, everything: bool = False) -> str:
     )
 
 
-def _head(report: Report, *, everything: bool) -> Iterator[str]:
-    kind = "outcome" if report.run.exit == 0 else "outcome bad"
+def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
+    """Yield the title, the outcome, a failed hook's log, the advice and the key figures."""
+    css_class = "outcome" if report.run.exit == 0 else "outcome bad"
     yield f"<h1>{escape(report.namespace)}/{escape(report.cluster)}</h1>"
     yield f'<p class="quiet">Run {escape(report.run.name)}, {escape(summary.started(report))}</p>'
-    yield f'<p class="{kind}">{summary.mark(report)} {escape(summary.outcome(report))}</p>'
+    yield f'<p class="{css_class}">{summary.mark(report)} {escape(summary.outcome(report))}</p>'
     yield f"<p>{escape(summary.verdict(report))}</p>"
+
     if log := summary.log(report):
         heading, *lines = log
         yield f'<p class="advice">{escape(heading)}</p>'
         if lines:
             yield _preformatted(line.lstrip() for line in lines)
+
     for advice in summary.advice(report, everything=everything):
         yield f'<p class="advice">{escape(advice.sentence)}</p>'
         if advice.commands:
-            yield _commands(advice.commands)
-    facts = "".join(_fact(name, value) for name, value in _facts(report))
+            yield _render_commands(advice.commands)
+
+    facts = "".join(_render_figure(name, value) for name, value in _key_figures(report))
     yield f'<dl class="facts">{facts}</dl>'
 
 
-def _fact(name: str, value: str) -> str:
+def _render_figure(name: str, value: str) -> str:
     return f"<div><dt>{escape(name)}</dt><dd>{escape(value)}</dd></div>"
 
 
-def _facts(report: Report) -> Iterator[tuple[str, str]]:
+def _key_figures(report: Report) -> Iterator[tuple[str, str]]:
+    """Yield the label and the value of each figure in the header."""
     yield "Started (UTC)", f"{report.began_at:%Y-%m-%d %H:%M}"
     yield "Took", about(report.ended_at - report.began_at)
     yield "Machines replaced", "unknown" if report.replaced is None else str(report.replaced)
@@ -71,26 +76,26 @@ def _facts(report: Report) -> Iterator[tuple[str, str]]:
         yield "Median downtime", about(timedelta(seconds=median(down)))
 
 
-def _timeline(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
+def _timeline_section(report: Report, slots: Sequence[Slot]) -> Iterator[str]:
     waits = summary.waits(report)
     if slots:
         yield "<h2>Timeline</h2>"
         yield drawing(report, slots, waits)
     if waits:
         yield "<h2>Waits that cost time</h2>"
-        yield _list((about(wait.time), wait.text) for wait in waits)
+        yield _render_list((about(wait.time), wait.text) for wait in waits)
 
 
-def _notices(report: Report) -> Iterator[str]:
+def _notices_section(report: Report) -> Iterator[str]:
     notices = summary.notices(report)
     if notices or report.missing:
         yield "<h2>Notices</h2>"
-        yield _list((summary.clock(notice.at), notice.what) for notice in notices)
+        yield _render_list((summary.clock(notice.at), notice.what) for notice in notices)
         for gap in report.missing:
             yield f'<p class="quiet">Missing data: {escape(gap)}</p>'
 
 
-def _machines(slots: Sequence[Slot]) -> Iterator[str]:
+def _machines_section(slots: Sequence[Slot]) -> Iterator[str]:
     if not slots:
         return
     names = [name.capitalize() for name in summary.HEADING]
@@ -103,23 +108,24 @@ def _machines(slots: Sequence[Slot]) -> Iterator[str]:
     yield "</table>"
 
 
-def _events(events: Sequence[Mark], *, unfolded: bool) -> Iterator[str]:
+def _events_section(events: Sequence[Mark], *, unfolded: bool) -> Iterator[str]:
     if events:
         yield f"<details{' open' if unfolded else ''}><summary>All events ({len(events)})</summary>"
-        yield _list((summary.clock(event.at), event.what) for event in events) + "</details>"
+        yield _render_list((summary.clock(event.at), event.what) for event in events) + "</details>"
 
 
-def _log(lines: tuple[Line, ...]) -> Iterator[str]:
+def _log_section(lines: tuple[Line, ...]) -> Iterator[str]:
     rows = (f"{line.at:%H:%M:%S}  {line.text}" if line.at else line.text for line in lines)
     yield f"<details><summary>Step messages</summary>{_preformatted(rows)}</details>"
 
 
-def _list(items: Iterable[tuple[str, str]]) -> str:
+def _render_list(items: Iterable[tuple[str, str]]) -> str:
+    """Return a list with two columns: a time or duration, and a text."""
     rows = (f'<li><span class="quiet">{lead}</span><span>{escape(text)}</span></li>' for lead, text in items)
     return f"<ul>{''.join(rows)}</ul>"
 
 
-def _commands(commands: Iterable[str]) -> str:
+def _render_commands(commands: Iterable[str]) -> str:
     """Return commands that a narrow page wraps between their words, and not after the hyphens of a flag."""
     rows = []
     for command in commands:

@@ -56,7 +56,7 @@ class Slot(Document):
 
     @property
     def now(self) -> str:
-        """The name of the latest Machine of this replica. It equals `was` if the machine was not replaced."""
+        """The name of the latest Machine of this replica. This is the original Machine if it was not replaced."""
         return self.spans[-1].machine
 
     @property
@@ -70,6 +70,7 @@ class Slot(Document):
 
     @property
     def down(self) -> timedelta:
+        """The total time that the replica was unavailable, without the periods in which its state was unknown."""
         return sum((span.time for span in self.away if span.state is not State.UNSEEN), timedelta(0))
 
     @property

@@ -45,11 +45,12 @@ class Remains:
 def remains(reader: Reader, name: str = "") -> Remains:
     """Fetch the data of the named run, or of the latest finished one if `name` is empty.
 
-    Raises NothingLeft or the errors of guards.kube.errors.
+    Raises `NothingLeft` or the errors of guards.kube.errors.
     """
     situation = reader.poll()
     runs = reader.cluster.list(WORKFLOW, reader.namespace, labels_of(reader.parameters), read_run)
     run = _select_run(runs, name)
+
     if run is None:
         problem = f"no run {name} found" if name else "no finished run found"
         stored_result = remembered(situation.lease_state, name, situation.record)
@@ -59,9 +60,10 @@ def remains(reader: Reader, name: str = "") -> Remains:
         )
     if run.live:
         raise NothingLeft(f"run {run.name} has not finished. Next: capi-rollout watch")
-    events, unread = _read_warnings(reader)
+
+    events, event_errors = _read_warnings(reader)
     workflow = reader.cluster.get(WORKFLOW, reader.namespace, run.name)
-    return Remains(workflow, situation, events, (*situation.unread, *unread))
+    return Remains(workflow=workflow, situation=situation, events=events, unread=(*situation.unread, *event_errors))
 
 
 def _select_run(runs: list[Run], name: str) -> Run | None:
@@ -84,4 +86,6 @@ def _parse_warning(event: Object) -> WarningEvent | None:
     if text(event, "type") != "Warning" or text(event, "reportingController") == REPORTER:
         return None
     at = instant(event, "eventTime") or instant(event, "deprecatedFirstTimestamp") or created(event)
-    return WarningEvent(at, text(event, "regarding", "name"), f"{text(event, 'reason')}: {text(event, 'note')}")
+    object_name = text(event, "regarding", "name")
+    message = f"{text(event, 'reason')}: {text(event, 'note')}"
+    return WarningEvent(at, object_name, message)

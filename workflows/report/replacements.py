@@ -9,12 +9,12 @@ from guards.kube.argo.history import History
 from workflows.report.record import Replacement
 
 
-def replacements(past: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
+def replacements(history: History, stored: Records, ended: datetime, *, failed: bool) -> tuple[Replacement, ...]:
     """Return the run's machine replacements, in the order of its event log.
 
     Those that were inherited from an earlier run and are missing from the log come last.
     """
-    entries = _pair_events(event for event in past.events if isinstance(event, ReplacementChanged))
+    entries = _pair_events(event for event in history.events if isinstance(event, ReplacementChanged))
     open_in_log = {entry.name for entry in entries if entry.closed_at is None}
 
     open_records = {}
@@ -33,13 +33,14 @@ def replacements(past: History, stored: Records, ended: datetime, *, failed: boo
             )
             entries.append(inherited)
 
-    # A later run may have closed the record since. Then only a log without gaps proves that this run did not.
-    log_is_proof = failed and not past.missing
-    marked = []
+    # A replacement was left open if its record still exists. But a later run may have finished it and removed the
+    # record. So it also counts if this run failed, and its log is complete and does not show the replacement's end.
+    failed_with_complete_log = failed and not history.missing
+    results = []
     for entry in entries:
-        left_open = entry.closed_at is None and (entry.name in open_records or log_is_proof)
-        marked.append(entry.model_copy(update={"left_open": left_open}))
-    return tuple(marked)
+        left_open = entry.closed_at is None and (entry.name in open_records or failed_with_complete_log)
+        results.append(entry.model_copy(update={"left_open": left_open}))
+    return tuple(results)
 
 
 def _pair_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
@@ -55,6 +56,7 @@ def _pair_events(events: Iterable[ReplacementChanged]) -> list[Replacement]:
             opened_at = event.at
         elif unfinished:
             opened_at = unfinished.opened_at
+
         entry = Replacement(
             name=event.name,
             pool=event.pool,

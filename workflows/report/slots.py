@@ -23,6 +23,8 @@ VACANT = (State.DELETING, State.ABSENT)
 
 
 class _Change(NamedTuple):
+    """The moment at which a replica entered a state."""
+
     at: datetime
     state: State
     machine: str
@@ -58,6 +60,7 @@ class _Replica:
             # The previous state took no time. It stays only if it is needed to name an earlier machine.
             if self.machine == machine or (self.state is State.ABSENT and len(self.changes) > 1):
                 self.changes.pop()
+
         change = _Change(at, state, machine, waits_for)
         if not self.changes or self.changes[-1]._replace(at=at) != change:
             self.changes.append(change)
@@ -96,10 +99,13 @@ class _Replicas:
             self._apply_change(event)
         elif isinstance(event, Waiting):
             replica = self._by_machine.get(event.machine)
-            if replica and replica.machine == event.machine and replica.state not in (State.READY, State.ABSENT):
+            if replica is None or replica.machine != event.machine:
+                return
+            if replica.state not in (State.READY, State.ABSENT):
                 replica.record(event.at, replica.state, replica.machine, event.reason)
         elif isinstance(event, Started):
-            for replica in self.all:  # the events of the same poll override this
+            # A step's first poll reports every machine that is not Ready. Reset all replicas before those events apply.
+            for replica in self.all:
                 gone = replica.state in (*VACANT, State.STARTING)
                 replica.record(event.at, State.ABSENT if gone else State.READY, replica.machine)
         elif isinstance(event, Dropped) and event.of == MachineChanged.type:
@@ -107,10 +113,11 @@ class _Replicas:
                 replica.lost_at = replica.lost_at or event.at
 
     def _apply_change(self, event: MachineChanged) -> None:
+        """Record a machine's new state in its replica. A machine that is seen for the first time gets a replica."""
         replica = self._by_machine.get(event.machine)
         if replica is None:
             is_new = event.state is State.STARTING or event.created is not None
-            replica = self._vacancy(event) if is_new else self._add(event)
+            replica = self._find_vacant_replica(event) if is_new else self._add(event)
             self._by_machine[event.machine] = replica
             if event.created is not None:
                 replica.backdate(event.created)
@@ -118,12 +125,12 @@ class _Replicas:
         elif replica.machine != event.machine:
             return  # its replacement was created before it was gone
         elif event.ready is not None and replica.state is State.READY:
-            return  # a later attempt repeats the machines that are done
+            return  # a retried step reports the finished machines again
         elif event.ready is not None:
             replica.backdate(event.ready)
         replica.record(min(event.at, event.ready or event.at), event.state, event.machine)
 
-    def _vacancy(self, event: MachineChanged) -> _Replica:
+    def _find_vacant_replica(self, event: MachineChanged) -> _Replica:
         """Return the vacant replica that a new machine fills, or a new replica if none is vacant."""
         vacant = [replica for replica in self.all if replica.is_vacant_for(event)]
         if not vacant:
@@ -148,25 +155,27 @@ def slots(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine
     timestamps are used where events were lost.
     """
     replicas = _Replicas()
-    for event in _with_lost_arrivals(events, ended_at, present):
+    for event in _restore_ready_events(events, ended_at, present):
         replicas.apply(event)
     for replica in replicas.all:
         if replica.lost_at is not None and replica.state is not State.READY:
             replica.record(replica.lost_at, State.UNSEEN, replica.machine)
-    in_order = sorted(replicas.all, key=lambda replica: replica.scope)
-    timelines = (Slot(scope=replica.scope, spans=_spans(replica, ended_at)) for replica in in_order)
+
+    sorted_replicas = sorted(replicas.all, key=lambda replica: replica.scope)
+    timelines = (Slot(scope=replica.scope, spans=_to_spans(replica, ended_at)) for replica in sorted_replicas)
     return tuple(slot for slot in timelines if slot.away)
 
 
-def _with_lost_arrivals(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> list[Event]:
+def _restore_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> list[Event]:
+    """Return the events, with the Ready events that the log has lost inserted at their times."""
     merged = list(events)
-    for arrival in sorted(_lost_arrivals(events, ended_at, present), key=lambda event: event.at):
+    for arrival in sorted(_lost_ready_events(events, ended_at, present), key=lambda event: event.at):
         later = (index for index, event in enumerate(merged) if event.at > arrival.at)
         merged.insert(next(later, len(merged)), arrival)
     return merged
 
 
-def _lost_arrivals(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> Iterator[Event]:
+def _lost_ready_events(events: Sequence[Event], ended_at: datetime, present: Iterable[Machine]) -> Iterator[Event]:
     """Yield an event for each new Machine that became Ready after the run's event log had overflowed."""
     overflows = [event.at for event in events if isinstance(event, Dropped) and event.of == MachineChanged.type]
     lost_at = min(overflows, default=ended_at)
@@ -185,7 +194,8 @@ def _lost_arrivals(events: Sequence[Event], ended_at: datetime, present: Iterabl
             )
 
 
-def _spans(replica: _Replica, ended_at: datetime) -> tuple[Span, ...]:
+def _to_spans(replica: _Replica, ended_at: datetime) -> tuple[Span, ...]:
+    """Turn each change into a span that lasts until the next change, or until the end of the run."""
     ends = [change.at for change in replica.changes[1:]]
     ends.append(max(ended_at, replica.changes[-1].at))
     return tuple(

@@ -34,6 +34,8 @@ They report a remediation, an unreliable view of the cluster, and a machine that
 
 
 class Advice(NamedTuple):
+    """One instruction for the operator, and the commands that carry it out."""
+
     text: str
     commands: tuple[str, ...]
 
@@ -95,6 +97,7 @@ def advice(report: Report, *, everything: bool) -> Iterator[Advice]:
     """
     if report.run.commands:
         yield Advice("to pause the rollout", _printable_commands(report.run.commands))
+
     has_omitted = False
     for introduction, remedy in sentences.introduced([cause.remedies for cause in report.causes]):
         if remedy.loss is not Risk.NOTHING and not everything:
@@ -104,6 +107,7 @@ def advice(report: Report, *, everything: bool) -> Iterator[Advice]:
             if index == 0:
                 text = introduction + text
             yield Advice(printable(text, LIMIT), _printable_commands(commands))
+
     if has_omitted:
         explain = cli_hint("explain", report.cluster, report.namespace)
         yield Advice("for the remedies that skip a safeguard or can lose data", _printable_commands((explain,)))
@@ -142,24 +146,27 @@ def notices(report: Report) -> list[Mark]:
     These are each remediation action, the first finding of each rule that warns, and the unfinished replacements. What
     the verdict or a wait already cites is left out.
     """
-    cited = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
+    cited_rules = {cause.rule for cause in report.causes} | {delay.rule for delay in report.delays}
     notable = []
     for event in events(report):
-        if event.rule == "act":
+        if event.rule == "act":  # a reboot or a deletion by the run
             notable.append(event)
-        elif event.rule not in cited and (event.rule in NOTABLE_RULES or traits(event.rule).warns):
-            cited.add(event.rule)
+        elif event.rule not in cited_rules and (event.rule in NOTABLE_RULES or traits(event.rule).warns):
+            cited_rules.add(event.rule)
             notable.append(event.model_copy(update={"what": _first_clause(event)}))
+
     left_open = [replacement.name for replacement in report.replacements if replacement.left_open]
-    # The failure of an afterMachine hook names the replacement that it leaves open.
-    if len(left_open) > sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes):
+    # Each failed afterMachine hook already names its open replacement in the verdict. Add a notice if there are more.
+    failed_hooks = sum(cause.key == Phase.AFTER_MACHINE for cause in report.causes)
+    if len(left_open) > failed_hooks:
         notable.append(Mark(at=report.ended_at, what=f"left open: replacement of {', '.join(left_open)}"))
     return notable
 
 
 def _first_clause(event: Mark) -> str:
-    first, *advised = clauses(event.what)
-    return f"{first} [{event.rule}]" if advised else first
+    """Return the event's message without the advice that follows its first clause, but with its rule ID."""
+    first, *later_clauses = clauses(event.what)
+    return f"{first} [{event.rule}]" if later_clauses else first
 
 
 def started(report: Report) -> str:

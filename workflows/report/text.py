@@ -14,52 +14,56 @@ from workflows.terminal.layout import table, wrapped
 WIDTH = 100
 """Maximum width of wrapped text, in columns."""
 ROOM = 24
-"""The lines that a report may take besides one for each machine, counting at least six machines."""
+"""The number of lines that a report may take, besides one for each machine."""
+_MIN_MACHINE_LINES = 6
+"""A report of fewer machines may still use this many of their lines."""
 
 
 def lines(report: Report, width: int = sys.maxsize, *, everything: bool = False) -> Iterator[str]:
     """Yield the report, wrapped to `width`. Commands are never wrapped, so that they can be copied.
 
-    Without `everything`, the waits and notices that exceed `ROOM` are left out. The verdict, the advice and the
-    machines never are.
+    Unless `everything` is true, the waits and notices that exceed the line budget are left out. The verdict, the advice
+    and the machines are always shown.
     """
     slots = summary.machines(report, everything=everything)
-    limit = ROOM + max(len(slots), 6)
-    essentials = _essentials(report, slots, width, limit, everything=everything)
+    max_lines = ROOM + max(len(slots), _MIN_MACHINE_LINES)
+    essentials = _essential_lines(report, slots, width, max_lines, everything=everything)
     yield from essentials
 
     waits = [_wrap(f"Waited {about(wait.time)} {wait.text}", "  ", width) for wait in summary.waits(report)]
     missing = _flatten(_wrap(f"Missing data: {gap}", "  ", width) for gap in report.missing)
     if everything:
-        events = _flatten(_event(event, width) for event in summary.events(report))
+        events = _flatten(_event_lines(event, width) for event in summary.events(report))
         yield from _paragraph(_flatten(waits))
         yield from _paragraph(events + missing)
         return
 
-    notices = [_event(notice, width) for notice in summary.notices(report)]
-    room = limit - len(essentials) - len(missing) - 1  # one line separates the paragraphs
-    details = _truncate(notices + waits, room) + missing
-    yield from _paragraph(details) if room > 0 else details
+    notices = [_event_lines(notice, width) for notice in summary.notices(report)]
+    free_lines = max_lines - len(essentials) - len(missing) - 1  # one line separates the paragraphs
+    details = _truncate(notices + waits, free_lines) + missing
+    yield from _paragraph(details) if free_lines > 0 else details
 
 
-def _essentials(report: Report, slots: Sequence[Slot], width: int, limit: int, *, everything: bool) -> list[str]:
-    """Return the verdict, the hook's log, the advice and the machines, in fewer than `limit` lines if possible."""
-    head = list(_head(report, width))
+def _essential_lines(
+    report: Report, slots: Sequence[Slot], width: int, max_lines: int, *, everything: bool
+) -> list[str]:
+    """Return the verdict, the hook's log, the advice and the machines, in fewer than `max_lines` if possible."""
+    head = list(_header_lines(report, width))
     log = _paragraph(summary.log(report))
-    advice = _paragraph(list(_advice(report, width, everything=everything)))
-    machines = _table([summary.cells(slot) for slot in slots], width)
+    advice = _paragraph(list(_advice_lines(report, width, everything=everything)))
+    machines = _table_lines([summary.cells(slot) for slot in slots], width)
 
-    room = limit - len(head) - len(advice)
-    if not everything and len(log) + len(machines) >= room:
+    free_lines = max_lines - len(head) - len(advice)
+    if not everything and len(log) + len(machines) >= free_lines:
         # A row can take several lines in a narrow terminal.
-        narrow_table = _table([_short_cells(slot) for slot in slots], width)
+        narrow_table = _table_lines([_short_cells(slot) for slot in slots], width)
         machines = min(machines, narrow_table, key=len)
-        while len(log) + len(machines) >= room and len(log) > 3:
+        while len(log) + len(machines) >= free_lines and len(log) > 3:
             del log[2]  # the oldest line, after the blank one and the heading
     return head + log + advice + machines
 
 
-def _head(report: Report, width: int) -> Iterator[str]:
+def _header_lines(report: Report, width: int) -> Iterator[str]:
     run = f"run {report.run.name}, {summary.started(report)}"
     yield from _wrap(f"{report.namespace}/{report.cluster}   {run}", "  ", width)
     verdict = f"{summary.mark(report)} {summary.outcome(report)}: {summary.verdict(report)}"
@@ -67,14 +71,14 @@ def _head(report: Report, width: int) -> Iterator[str]:
     yield from _wrap(f"  {summary.when(report)}", "  ", width)
 
 
-def _advice(report: Report, width: int, *, everything: bool) -> Iterator[str]:
+def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[str]:
     for advice in summary.advice(report, everything=everything):
         yield from _wrap(advice.sentence, "  ", width)
         for command in advice.commands:
             yield f"    {command}"
 
 
-def _table(rows: list[tuple[str, ...]], width: int) -> list[str]:
+def _table_lines(rows: list[tuple[str, ...]], width: int) -> list[str]:
     if not rows:
         return []
     return _paragraph(_flatten(table([summary.HEADING, *rows], width)))
@@ -88,16 +92,16 @@ def _short_cells(slot: Slot) -> tuple[str, ...]:
     return old_name, new_name, *times, ""
 
 
-def _event(event: Mark, width: int) -> list[str]:
+def _event_lines(event: Mark, width: int) -> list[str]:
     return _wrap(f"{summary.clock(event.at)}  {event.what}", "       ", width)
 
 
-def _truncate(entries: list[list[str]], room: int) -> list[str]:
+def _truncate(entries: list[list[str]], free_lines: int) -> list[str]:
     """Return the lines of as many of the first entries as fit, and a line that counts the others."""
-    if not entries or sum(map(len, entries)) <= room:
+    if not entries or sum(map(len, entries)) <= free_lines:
         return _flatten(entries)
     kept = list(entries)
-    while kept and sum(map(len, kept)) >= room:
+    while kept and sum(map(len, kept)) >= free_lines:
         kept.pop()
     omitted = plural(len(entries) - len(kept), "more event")
     return [*_flatten(kept), f"{omitted}: add --all"]

@@ -26,8 +26,8 @@ class Faulty(Simulation):
         self._number, self._error = number, error
         self.change(WORKERS, config=f"{WORKERS}-2")
 
-    def _call(self) -> None:
-        super()._call()
+    def _count_request(self) -> None:
+        super()._count_request()
         if self.requests == self._number:
             raise self._error
 

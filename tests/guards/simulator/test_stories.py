@@ -13,7 +13,7 @@ from guards.simulator.catalogue import FAULTS
 from tests.guards.simulator.played import story
 from tests.support.simulator.rehearsals import NOT_PLAYED
 from workflows.rehearse.brief import WIDTH, text
-from workflows.rehearse.own import BY_RULE
+from workflows.rehearse.selection import BY_RULE
 from workflows.rehearse.show import timeline
 
 ROOT = Path(__file__).parents[3]

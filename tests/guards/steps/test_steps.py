@@ -149,8 +149,8 @@ def test_management_api_outage_is_tolerated_for_15_minutes(minutes: int, code: E
 class Restored(Simulation):
     """A simulation of an etcd restore: after 40 requests, every response is older than the state already seen."""
 
-    def _call(self) -> None:
-        super()._call()
+    def _count_request(self) -> None:
+        super()._count_request()
         if self.requests > 40:
             raise WentBack("list machines: stale list, for 300s: was etcd restored from a backup? Next: compare")
 
@@ -164,10 +164,10 @@ def test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_r
 
 
 class NoMachines(Simulation):
-    def _served(self, kind: Kind) -> str:
+    def _negotiate_version(self, kind: Kind) -> str:
         if kind is MACHINE:
             raise NotServed("machines.cluster.x-k8s.io is served at v1beta3; expected v1beta2, v1beta1")
-        return super()._served(kind)
+        return super()._negotiate_version(kind)
 
 
 def test_kind_not_served_at_supported_version_exits_78() -> None:

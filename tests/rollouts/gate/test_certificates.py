@@ -31,8 +31,8 @@ class Expiring(WithAnOperator):
     def installed(self):
         return self.settings
 
-    def _object(self, record):
-        item = super()._object(record)
+    def _render(self, record):
+        item = super()._render(record)
         if record.kind == "KubeadmControlPlane":
             item, before = copy.deepcopy(item), {"certificatesExpiryDays": 30}
             if item["apiVersion"].endswith("v1beta1"):

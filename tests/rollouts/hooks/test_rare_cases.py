@@ -58,18 +58,18 @@ def test_next_run_retries_a_failed_after_machine_hook_although_the_new_machine_i
 
 def test_run_fails_if_the_pod_that_displays_a_machines_replacement_in_argo_fails_permanently(monkeypatch):
     stage = "replace"
-    lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._pod, []
+    lab, usual, done = Hooked("w", workers={"w": 1}), HookedRun._run_round_pod, []
 
-    def pod(self, parent, step, template, place, **given):
+    def pod(self, parent, step, template, step_index, **given):
         if given.get("stage") == stage and not done:
             done.append(1)
-            node = self._node(parent, stage, "Pod", template)
+            node = self._add_node(parent, stage, "Pod", template)
             yield 2
-            self._end(node, False, message="main: Error (exit code 1)")
+            self._end_node(node, False, message="main: Error (exit code 1)")
             return None
-        return (yield from usual(self, parent, step, template, place, **given))
+        return (yield from usual(self, parent, step, template, step_index, **given))
 
-    monkeypatch.setattr(HookedRun, "_pod", pod)
+    monkeypatch.setattr(HookedRun, "_run_round_pod", pod)
     run = lab.run(3 * HOUR, pollInterval="2m")
     run.refused("hook")
 
@@ -89,7 +89,7 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
     it started with.
     """
     lab = Hooked("w", workers={"w": 1}, hooks={"": {phase: ["old"]}})
-    usual = HookedRun._hooks
+    usual = HookedRun._run_hooks
     stores(monkeypatch, Phase(phase).template_of("old"))
 
     def hooks(self, parent, phase, encoded):
@@ -101,7 +101,7 @@ def test_run_fails_if_a_hook_is_added_to_the_settings_while_it_is_running(phase,
         yield first
         return (yield from run)
 
-    monkeypatch.setattr(HookedRun, "_hooks", hooks)
+    monkeypatch.setattr(HookedRun, "_run_hooks", hooks)
     run = lab.run(hooks=json.dumps({"": {phase: ["old", "new"]}}))
     run.refused("new-run")
     assert lab.removed == []
@@ -148,8 +148,8 @@ class Orphaning(Hooked):
 
     orphaned = False
 
-    def _object(self, record):
-        item = super()._object(record)
+    def _render(self, record):
+        item = super()._render(record)
         if self.orphaned and record.kind == "MachineSet" and record.name.startswith("w"):
             item = copy.deepcopy(item)
             item["metadata"].pop("ownerReferences", None)
@@ -203,13 +203,13 @@ def test_run_fails_before_any_permit_if_hooks_are_configured_for_a_misspelled_po
 
 
 def test_run_that_a_storage_step_fails_offers_its_remedies_first_and_still_the_new_run(monkeypatch):
-    fix, usual = safe("restart the operator", "kubectl restart"), HookedRun._end
+    fix, usual = safe("restart the operator", "kubectl restart"), HookedRun._end_node
 
     def end(self, node, ok, **fields):
         refusal = {"outputs": inputs(refusal=encode_refusal(Refusal("no disk", (fix,))))}
         usual(self, node, ok, **fields | ({} if ok or node["type"] != "Pod" else refusal))
 
-    monkeypatch.setattr(HookedRun, "_end", end)
+    monkeypatch.setattr(HookedRun, "_end_node", end)
     lab = Hooked()
     lab.change("w", version="v1.33.0")
     lab.advance(3)

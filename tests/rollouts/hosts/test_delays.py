@@ -168,12 +168,12 @@ def test_control_plane_host_is_not_rebooted_if_no_other_machine_answers():
 
 def test_learner_does_not_count_toward_the_majority():
     lab = Scene("cp-1")
-    view = lab.host_client._etcd
+    view = lab.host_client._etcd_view
 
     def as_learner(address, machine):
         return replace(view(address, machine), learner=machine.name == "cp-2")
 
-    lab.host_client._etcd = as_learner
+    lab.host_client._etcd_view = as_learner
     lab.run(DELAY)
     assert lab.freed.machine is None
     assert lab.reboot_requests == {}

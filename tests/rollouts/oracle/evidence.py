@@ -48,7 +48,7 @@ def pieces(simulation: Simulation) -> Iterator[Piece]:
         yield Piece(kind)
         for record in simulation.all(kind):
             yield Piece(kind, record.name)
-            item = simulation._object(record)
+            item = simulation._render(record)
             for part in ("metadata", "spec", "status"):
                 yield from (Piece(kind, record.name, (part, *path)) for path in paths(item.get(part, {})))
 

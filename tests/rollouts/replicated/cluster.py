@@ -199,23 +199,23 @@ class SlowCluster(SlowApi, Hooked):
     def verify(self, run: HookedRun) -> None:
         """Leave the hooks to the independent model."""
 
-    def _permitted(self, *request: str) -> bool:
+    def _is_permitted(self, *request: str) -> bool:
         if request not in self._rbac:
-            self._rbac[request] = super()._permitted(*request)
+            self._rbac[request] = super()._is_permitted(*request)
         return self.by_person or self._rbac[request]
 
-    def _call(self) -> None:
+    def _count_request(self) -> None:
         if not self.by_person:
             self._raise_if_dead()
             self.advance(self._request_times.uniform(*self.scenario.request_time))
             self.slow_down()
             self._raise_if_dead()
-            super()._call()
+            super()._count_request()
 
-    def _object(self, record):
+    def _render(self, record):
         if record.kind == "MachineDeployment" and not self.by_person:
             self._last_read[self.process][record.name] = record.template
-        return super()._object(record)
+        return super()._render(record)
 
     def _raise_if_dead(self) -> None:
         if self.process:

@@ -36,10 +36,10 @@ class ReplicatedScene(Scene, Connected):
     def start(self, **parameters: str) -> WatchedRun:
         return super().start(**{"preconditions": "hosts,storage", "storage": encode_storage([WIPED])} | parameters)
 
-    def _call(self) -> None:
+    def _count_request(self) -> None:
         for action in self.before_each_request:
             action()
-        super()._call()
+        super()._count_request()
 
     def _follow_the_hosts(self) -> None:
         for host in map(self.host, WORKERS):

@@ -38,7 +38,7 @@ class SlowApi(LateRemovals):
         return bool(self.late_writes) and self.late_writes.random() < 0.6
 
     def write_late(self, kind, namespace: str, body: dict) -> dict:
-        self._call()
+        self._count_request()
         seconds = round(self.late_writes.uniform(5, LATEST_WRITE), 3) if self.late_writes else 0
         write = LateWrite(self, kind, namespace, body, seconds)
         self._delayed(seconds)

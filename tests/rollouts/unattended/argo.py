@@ -185,8 +185,8 @@ class Argo(Concurrent, Lab):
         assert not dry_run
         if kind.name != WORKFLOW.name:
             return super().create(kind, namespace, body)
-        self._enter("create", kind, namespace)
-        return self._object(self.add_workflow(body, self.client).record)
+        self._admit_request("create", kind, namespace)
+        return self._render(self.add_workflow(body, self.client).record)
 
     def update(self, kind, namespace, body):
         if kind.name != WORKFLOW.name:
@@ -201,20 +201,20 @@ class Argo(Concurrent, Lab):
     def get(self, kind, namespace, name):
         if (kind.name, namespace, name) != (WORKFLOW_TEMPLATE_KIND.name, "argo", WORKFLOW_TEMPLATE):
             return super().get(kind, namespace, name)
-        self._call()
+        self._count_request()
         values = {"name": "siteValues", "value": json.dumps({"default/homelab": self.settings})}
         arguments = {"parameters": [{"name": knob.name} for knob in ASKED]}
         spec = {"arguments": arguments, "templates": [{"inputs": {"parameters": [values]}}]}
         metadata = {"namespace": namespace, "name": name}
         return {"apiVersion": f"{ARGO}/v1alpha1", "kind": kind.name, "metadata": metadata, "spec": spec}
 
-    def _permitted(self, verb, group, resource, namespace, name):
+    def _is_permitted(self, verb, group, resource, namespace, name):
         if self.client == "person" or (self.client == "backstop" and group == ARGO):
             return True
-        return super()._permitted(verb, group, resource, namespace, name)
+        return super()._is_permitted(verb, group, resource, namespace, name)
 
-    def _object(self, record):
-        item = super()._object(record)
+    def _render(self, record):
+        item = super()._render(record)
         if prefix := item.pop("generateName", None):  # the simulator stores no such metadata
             item["metadata"]["generateName"] = prefix
         return item

@@ -21,8 +21,8 @@ class Classy(Installation):
         self.send_event()
         self.once(lambda: self.converged, lambda: self.after(20, self.change, "w", version=NEW))
 
-    def _object(self, record):
-        item = super()._object(record)
+    def _render(self, record):
+        item = super()._render(record)
         if record.kind == "Cluster":
             version = self.wanted or self.control_plane.template.version
             item["spec"]["topology"] = {"version": version, "workers": {"machineDeployments": [{"name": "w"}]}}

@@ -59,8 +59,8 @@ def test_a_run_that_finds_the_lease_held_leaves_the_holders_request(install):
 class Restorable(Installation):
     has_status = True
 
-    def _object(self, record):
-        item = super()._object(record)
+    def _render(self, record):
+        item = super()._render(record)
         return item | {"status": {}} if record.kind == "Cluster" and not self.has_status else item
 
 

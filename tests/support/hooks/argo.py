@@ -112,56 +112,56 @@ class HookedRun(Rounds, WatchedRun):
         lab.around_write, lab.caller = flaky, None
         assert result.exit == 0, result.sentence
         if call := journal.values["call"]:
-            for seconds in self._hooks({"name": path, "id": ""}, Phase.AFTER_ROLLOUT, call):
+            for seconds in self._run_hooks({"name": path, "id": ""}, Phase.AFTER_ROLLOUT, call):
                 lab.advance(seconds)
 
     def _scope(self, path: str, scope: str, *, waited: bool = False) -> Result:
         kind = "queue" if self.queue else "supervise"
-        group = self._node({"name": path, "id": ""}, kind, "Steps", f"{kind}-{scope}")
+        group = self._add_node({"name": path, "id": ""}, kind, "Steps", f"{kind}-{scope}")
         result = self._at(f"{group['name']}[0].preflight", "preflight") if waited or self.queue else None
         if result is None or result.decision is Decision.ROLL:
             result = self._beside_rounds(group, scope)
-        self._end(group, result.exit == 0)
+        self._end_node(group, result.exit == 0)
         if result.suspension is None:
             return result
         result = self._wait(f"{path}[1].wait", result)
         return self._scope(f"{path}[2].continue", scope, waited=True) if result.decision is Decision.ROLL else result
 
     def _beside_rounds(self, group: dict, scope: str) -> Result:
-        step = self._node(group, "supervise", "Retry", scope, place=1)
+        step = self._add_node(group, "supervise", "Retry", scope, step_index=1)
         rounds = self._start_rounds(group, step, scope) if self.cluster.has_rounds else None
         result = self._at(f"{step['name']}(0)", scope)
-        self._end(step, result.exit == 0)
+        self._end_node(step, result.exit == 0)
         if rounds:
             self._await_rounds(rounds)
         return result
 
-    def _machine(self, parent: dict, step: dict, fields: dict[str, str], inputs: dict[str, str]) -> Process:
+    def _run_machine_round(self, parent: dict, step: dict, fields: dict[str, str], inputs: dict[str, str]) -> Process:
         if position(parent)[-1] >= 60:
             raise AssertionError(ROUNDS_SPIN)
         self.rounds.append(shown := Shown(fields["machine"]))
-        following = yield from super()._machine(parent, step, fields, inputs)
+        following = yield from super()._run_machine_round(parent, step, fields, inputs)
         shown.phase, shown.ended = "Succeeded" if following else "Failed", self.cluster.seconds
         return following
 
-    def _pod(self, parent: dict, step: dict, template: str, place: int = 0, **inputs: str) -> Process:
+    def _run_round_pod(self, parent: dict, step: dict, template: str, step_index: int = 0, **inputs: str) -> Process:
         if "stage" in inputs:
             self.rounds[-1].stages.append(inputs["stage"])
-        return super()._pod(parent, step, template, place, **inputs)
+        return super()._run_round_pod(parent, step, template, step_index, **inputs)
 
-    def _until_rounds_change(self, step: dict, began: float) -> Process:
+    def _sleep_until_rounds_change(self, step: dict, began: float) -> Process:
         """Skip no poll, because these tests also disturb the pods of the rounds."""
         yield self._poll_period(began)
 
-    def _hook(self, group: dict, place: int, phase: Phase, name: str, values: dict[str, str]) -> Process:
-        lab, pod = self.cluster, self._node(group, f"{name}(0)", "Pod", phase.template_of(name), place)
+    def _run_hook(self, group: dict, step_index: int, phase: Phase, name: str, values: dict[str, str]) -> Process:
+        lab, pod = self.cluster, self._add_node(group, f"{name}(0)", "Pod", phase.template_of(name), step_index)
         yield lab.latency / 2
         call = lab.begin(phase.value, name, values)
         yield lab.seconds_of.get(phase, 2)
         lab.finish(call)
         yield lab.latency / 2
         result = lab.result_of(call) if phase == BEFORE else ""
-        self._end(pod, call.ok, message="" if call.ok else "main: Error (exit code 1)")
+        self._end_node(pod, call.ok, message="" if call.ok else "main: Error (exit code 1)")
         return result if call.ok else None
 
 
@@ -207,7 +207,7 @@ class Hooked(Lab):
     def get(self, kind, namespace, name):
         if kind.name != "Workflow" or (record := self.find("Workflow", name)) is None:
             return super().get(kind, namespace, name)
-        self._call()
+        self._count_request()
         metadata = {"name": name, "namespace": namespace, "uid": record.uid}
         return record.body | {"metadata": metadata | {"creationTimestamp": instant(record.created)}}
 

@@ -105,7 +105,7 @@ class SimulatesReferences(ServesReferences):
                     self.create_template(each[key], kind)
 
     def _count(self, request: str) -> None:
-        self._call()
+        self._count_request()
         super()._count(request)
 
 

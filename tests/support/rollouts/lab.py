@@ -139,10 +139,10 @@ class Lab(Observed):
             self.nudges = False
             self.back_off()
 
-    def _call(self) -> None:
+    def _count_request(self) -> None:
         if self.request_seconds:
             self.advance(self.request_seconds)
-        super()._call()
+        super()._count_request()
 
     def before_first_grant(self, action: Callable[[], object]) -> None:
         """Call `action` after the run's last list and before the write that grants its first permit."""
@@ -241,8 +241,8 @@ class OtherControlPlane(Lab):
     def start(self, **parameters: str) -> Run:
         return super().start(**{"scope": "workers", "controlPlaneProvider": "other"} | parameters)
 
-    def _object(self, record):
-        item = super()._object(record)
+    def _render(self, record):
+        item = super()._render(record)
         if record.kind in ("Cluster", "Machine"):
             item = copy.deepcopy(item)
             for reference in (item["spec"].get("controlPlaneRef"), *item["metadata"].get("ownerReferences", ())):

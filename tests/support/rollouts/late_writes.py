@@ -24,7 +24,7 @@ class LateWrite:
     ) -> None:
         """Admit the write, or raise the API server's rejection. It is stored after `seconds`."""
         self._cluster, self._kind, self._body, self._on_stored = cluster, kind, deepcopy(body), on_stored
-        self._record = cluster._existing(kind, namespace, body["metadata"]["name"])
+        self._record = cluster._get_record(kind, namespace, body["metadata"]["name"])
         self._answer: dict | KubeError | None = None
         self._deadline = cluster.seconds + min(seconds, PATIENCE)
         self._check()

@@ -34,14 +34,14 @@ class SideroSimulation(Simulation):
     def discovered(self, group: str, name: str) -> Kind:
         if _GROUPS.get(name) != group:
             return super().discovered(group, name)
-        self._reach()
+        self._require_reachable()
         return Kind(name, group, pluralized(name), ("v1alpha2" if group == SIDERO else "v1alpha3",))
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         is_template = kind.name == "MetalMachineTemplate"
         if namespace and not is_template:
             return super().list(kind, namespace, labels, read)
-        self._call()
+        self._count_request()
         sources = {
             "Server": lambda: map(_server, self.sidero.hosts),
             "ServerClass": self._classes,
@@ -70,7 +70,7 @@ class SideroSimulation(Simulation):
         bound = {host.machine.infrastructure.name: host.uuid for host in self.sidero.hosts if host.machine}
         items = []
         for record in self.all("MetalMachine"):
-            item = self._object(record)
+            item = self._render(record)
             if record.name in bound:
                 item["spec"]["serverRef"] = {"kind": "Server", "name": bound[record.name]}
             items.append(item)
@@ -80,7 +80,7 @@ class SideroSimulation(Simulation):
 
     def _templates(self) -> Sequence[Object]:
         spec = {"template": {"spec": _ANY_SERVER}}
-        return [self._object(record) | {"spec": spec} for record in self.all("MetalMachineTemplate")]
+        return [self._render(record) | {"spec": spec} for record in self.all("MetalMachineTemplate")]
 
     def _endpoint_slices(self) -> Sequence[Object]:
         if self.sidero_node is None:
@@ -132,7 +132,7 @@ class SimulatedHostClient(SimulatedTalos):
         if host is None or host.running is not Running.DISK:
             return Unanswered(NoAnswer.UNREACHABLE, f"{address}: connection refused")
         if host.machine is not None and host.machine.deleted is None and host.installation == host.machine.uid:
-            state = self._usable(address)
+            state = self._responder_at(address)
             if isinstance(state, Unanswered):
                 return state
         return Installation(address, host.uuid, host.installation, TALOS, int(host.booted_at.timestamp()))

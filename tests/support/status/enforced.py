@@ -32,8 +32,8 @@ class KeepsOutputs(Run):
 
 
 class KeptRun(KeepsOutputs, HookedRun):
-    def _end(self, node: dict, ok: bool, **fields: object) -> None:
-        super()._end(node, ok, finishedAt=f"{self.cluster.now():%FT%TZ}", **fields)
+    def _end_node(self, node: dict, ok: bool, **fields: object) -> None:
+        super()._end_node(node, ok, finishedAt=f"{self.cluster.now():%FT%TZ}", **fields)
 
 
 def homelab(hooks: dict = HOOKS) -> Hooked:

@@ -43,7 +43,7 @@ class Person(Simulation):
             raise Forbidden("list nodes: forbidden")
         return [read(node) for node in self.nodes]
 
-    def _permitted(self, *_: object) -> bool:
+    def _is_permitted(self, *_: object) -> bool:
         return True
 
     def update(self, kind: Kind, namespace: str, body: Object) -> Object:

@@ -77,7 +77,7 @@ class Simulated(Apid):
         async def answer(stream: Stream[Any, Any]) -> None:
             self._metal.on_request()
             with self._metal.lock:
-                machine = self._metal.talos._usable(self._address)
+                machine = self._metal.talos._responder_at(self._address)
                 said = self._say(name, machine)
             if isinstance(said, Unanswered):
                 if said.why is not NoAnswer.UNREACHABLE:
@@ -93,7 +93,7 @@ class Simulated(Apid):
             return machine
         if name == "Reboot":
             return self._reboot(machine)
-        found = self._metal.talos._etcd if name.startswith("Etcd") else self._metal.talos._answer
+        found = self._metal.talos._etcd_view if name.startswith("Etcd") else self._metal.talos._build_answer
         facts: Any = found(self._address, machine)
         if isinstance(facts, EtcdView):
             facts = replace(facts, members=tuple(self._metal.reached(member) for member in facts.members))

@@ -84,7 +84,7 @@ def test_status_reports_the_gate_as_unverified_if_the_user_lacks_the_permission_
     lab: Enforced, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lab.commit(FIRST)
-    monkeypatch.setattr(lab.person, "_permitted", lambda verb, *_: verb != "update")
+    monkeypatch.setattr(lab.person, "_is_permitted", lambda verb, *_: verb != "update")
     assert (lab.document("status")["gate"]["state"], pending(lab)) == ("unverified", [(FIRST, "held", "")])
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 

@@ -1,4 +1,7 @@
-"""Validation that the arguments of a simulation share. Each function raises RunError."""
+"""Validate and convert the arguments of `simulate` and `evaluate_check`.
+
+Each function raises RunError for an invalid value. `argument` is the name by which the message refers to that value.
+"""
 
 from collections.abc import Collection
 from datetime import UTC, datetime, timedelta
@@ -26,6 +29,7 @@ def names_in(argument: str, names: Collection[str]) -> list[str]:
 
 
 def duration_of(argument: str, value: str | timedelta) -> timedelta:
+    """Return a timedelta that is not negative, or parse one from a string such as "10m"."""
     if isinstance(value, timedelta) and value >= timedelta(0):
         return value
     if not isinstance(value, str):
@@ -37,6 +41,7 @@ def duration_of(argument: str, value: str | timedelta) -> timedelta:
 
 
 def instant_of(argument: str, value: datetime) -> datetime:
+    """Return the time in UTC. A time without a zone is rejected."""
     if not isinstance(value, datetime) or value.tzinfo is None:
         raise RunError(f"{argument} is {described(value)}, expected a datetime with a time zone")
     return value.astimezone(UTC)
@@ -45,9 +50,9 @@ def instant_of(argument: str, value: datetime) -> datetime:
 def listed_cluster(site: Site, parameters: Parameters) -> Cluster:
     """Return the config file's entry for the cluster that the run parameters select."""
     clusters = {f"{cluster.namespace}/{cluster.name}": cluster for cluster in site.clusters}
-    wanted = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
-    require_known("cluster", wanted, clusters)
-    return clusters[wanted]
+    key = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
+    require_known("cluster", key, clusters)
+    return clusters[key]
 
 
 def checks_named(name: str, checks: Collection[Check]) -> list[Check]:

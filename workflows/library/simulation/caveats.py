@@ -17,7 +17,7 @@ from workflows.site import Cluster, Site, SiteError
 def left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
     """Return the parts of the config that no simulation evaluates."""
     names = [f"check {check}" for check in decode(parameters.checks)]
-    names += _preconditions(parameters)
+    names += _precondition_names(parameters)
     names += [f"required condition {condition}" for condition in parameters.required_conditions]
     configured = {
         "hosts.rebootFreed": parameters.reboot_freed,
@@ -35,7 +35,7 @@ def left_out(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
     return [*names, "pool specs other than the size"]
 
 
-def _preconditions(parameters: Parameters) -> list[str]:
+def _precondition_names(parameters: Parameters) -> list[str]:
     return [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
 
 
@@ -79,8 +79,9 @@ def fault_warnings(faults: Injector, parameters: Parameters) -> Iterator[str]:
 
     if not parameters.enforce:
         return
+    # A dead host may fail real checks and preconditions, such as those of storage. Here they were assumed to pass.
     assumed = [f"check {check}" for check in decode(parameters.checks) if not faults.has_failed(check)]
-    assumed += _preconditions(parameters)
+    assumed += _precondition_names(parameters)
     removed = faults.removed_after_a_power_loss()
     if assumed and removed:
         yield (

@@ -3,7 +3,7 @@
 import json
 import os
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Any, TypeVar
 
@@ -19,7 +19,7 @@ from guards.kube.fields import mapping, text
 from guards.kube.ports import Object
 from guards.library.recorded import objects_in
 from guards.library.results import Finding, GuardError, Result
-from guards.shared.check_specs import ObjectCheck, decode
+from guards.shared.check_specs import Check, ObjectCheck, decode
 from guards.shared.labels import meets_requirement
 from guards.shared.text import printable
 from workflows.library.runs import RunError, public_errors, target_of
@@ -29,7 +29,8 @@ from workflows.site.check_mistakes import valid_selector
 from workflows.site.model import exportable
 
 T = TypeVar("T")
-_TERM = re.compile(r"(!?)\s*([\w./-]+)\s*(!=|==?|<|>|in|notin|)\s*\(?(.*?)\)?", re.DOTALL)
+_SELECTOR_TERM = re.compile(r"(!?)\s*([\w./-]+)\s*(!=|==?|<|>|in|notin|)\s*\(?(.*?)\)?", re.DOTALL)
+"""One term of a label selector. The groups are the negation, the key, the operator and the operand."""
 _OPERATOR_NAMES = {"<": "lt", ">": "gt"}
 _TERM_SEPARATOR = re.compile(r",(?![^(]*\))")
 """A comma outside parentheses."""
@@ -60,14 +61,10 @@ def evaluate_check(
     """
     with public_errors():
         site = exportable(site)
-        parameters = target_of(site, cluster, None, None).parameters
+        parameters = target_of(site, cluster, parameters=None, namespace=None).parameters
         entry = listed_cluster(site, parameters)
-        check, *others = checks_named(name, decode(parameters.checks))
-        source = check.source
-        if any(other.source != source for other in others):
-            raise RunError(f"{name} means several checks. Next: pass one of {', '.join(map(str, (check, *others)))}")
-        if not isinstance(source, ObjectCheck):
-            raise RunError(f"check {check} has no CEL expression, so it needs its server. Next: capi-rollout drill")
+        check, source = _find_cel_check(name, decode(parameters.checks))
+
         now = ServerClock().now() if at is None else instant_of("at", at)
         supplied = _SuppliedObjects(objects, now)
         # Only a check of the management cluster, which needs no Secret, defaults to the Cluster's namespace.
@@ -76,6 +73,7 @@ def evaluate_check(
             outcome = object_checks.evaluate(source, Expression(source.expression), supplied, namespace)
         except (CelMissing, ValueError) as error:
             raise RunError(f"check {check}: {error}") from error
+
     seen = printable(outcome.seen, SEEN_LIMIT)
     if outcome.state is State.PASSING:
         return Result(int(Exit.DONE), f"check {check} passes: {seen}")
@@ -83,12 +81,24 @@ def evaluate_check(
     return Result(int(Exit.REFUSED), message, (Finding("check", "", message),))
 
 
+def _find_cel_check(name: str, checks: Collection[Check]) -> tuple[Check, ObjectCheck]:
+    """Return the check that `name` selects, and its source. Raise RunError if it is ambiguous or has no expression."""
+    matches = checks_named(name, checks)
+    check = matches[0]
+    source = check.source
+    if any(other.source != source for other in matches[1:]):
+        raise RunError(f"{name} means several checks. Next: pass one of {', '.join(map(str, matches))}")
+    if not isinstance(source, ObjectCheck):
+        raise RunError(f"check {check} has no CEL expression, so it needs its server. Next: capi-rollout drill")
+    return check, source
+
+
 class _SuppliedObjects:
     """A test's objects, selected as an API server would."""
 
     def __init__(self, objects: object, at: datetime) -> None:
         try:
-            # A copy in which a timestamp that YAML has parsed is text again.
+            # A YAML parser turns timestamps into datetimes. The round trip through JSON makes them strings again.
             self._objects: list[Object] = json.loads(json.dumps(objects_in(objects), default=datetime.isoformat))
         except (GuardError, TypeError) as error:
             raise RunError("objects: expected Kubernetes objects as JSON, each with apiVersion and kind") from error
@@ -111,19 +121,20 @@ class _SuppliedObjects:
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
         api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")
         terms = _TERM_SEPARATOR.split(valid_selector(labels)) if labels else []
+
         results = []
         for item in self._objects:
             if (item["apiVersion"], item["kind"]) != (api_version, kind.name):
                 continue
-            is_inside = not namespace or text(item, "metadata", "namespace") in ("", namespace)
-            if is_inside and all(_satisfies(mapping(item, "metadata", "labels"), term) for term in terms):
+            is_in_namespace = not namespace or text(item, "metadata", "namespace") in ("", namespace)
+            if is_in_namespace and all(_matches_term(mapping(item, "metadata", "labels"), term) for term in terms):
                 results.append(read(item))
         return results
 
 
-def _satisfies(labels: Mapping[str, str], term: str) -> bool:
+def _matches_term(labels: Mapping[str, str], term: str) -> bool:
     """Evaluate one term of a selector in kubectl's syntax, such as `!app` or `tier in (web, db)`."""
-    match = _TERM.fullmatch(term.strip())
+    match = _SELECTOR_TERM.fullmatch(term.strip())
     assert match, "the selector has been validated"
     negation, key, operator, operand = match.groups()
     label = str(labels[key]) if key in labels else None

@@ -64,42 +64,45 @@ class Fault:
 class Injector:
     """Applies the faults to a simulation, and knows which checks fail."""
 
-    def __init__(self, world: Simulation, checks: Collection[Check], wanted: Iterable[Fault]) -> None:
+    def __init__(self, world: Simulation, checks: Collection[Check], requested: Iterable[Fault]) -> None:
         self._world = world
         self._checks = checks
         self._machines = {machine.name: machine for machine in world.machines()}
-        self._hosts = {machine.name: machine.server for machine in world.machines()}
+        self._host_by_machine = {machine.name: machine.server for machine in world.machines()}
         self._failing_until: dict[Check, float] = {}
-        self._unused: list[Fault] = []
-        self._survivors: list[MachineRecord] = []
+        self._pending: list[Fault] = []
+        self._present_at_power_loss: list[MachineRecord] = []
         """The machines that had not been removed when the first host lost its power."""
         self.workloads = Workloads(world)
         self.last_change = 0.0
         """The simulated second at which the last of the scheduled faults begins or ends."""
-        for fault in wanted:
+
+        for fault in requested:
             self._validate(fault)
-            self._unused.append(fault)
+            self._pending.append(fault)
             self._arm(fault)
 
     def fails(self, check: Check) -> bool:
         return self._world.engine.seconds < self._failing_until.get(check, -math.inf)
 
     def has_failed(self, check: Check) -> bool:
+        """Return whether a fault has made the check fail at any time."""
         return check in self._failing_until
 
     def removed_after_a_power_loss(self) -> list[str]:
-        return [machine.name for machine in self._survivors if machine.deleted]
+        """Return the names of the machines that existed at the first power loss, and were deleted after it."""
+        return [machine.name for machine in self._present_at_power_loss if machine.deleted]
 
     def unused(self) -> list[str]:
         """Describe the faults whose time has not come."""
-        return [f"fault {fault._kind} {fault._target}" for fault in self._unused]
+        return [f"fault {fault._kind} {fault._target}" for fault in self._pending]
 
     def cancel_unused(self) -> None:
         """Cancel the faults that have not happened by the end of the run.
 
         `never_boots` stays armed: in watch mode Cluster API goes on after the run, and the successor must still fail.
         """
-        self._unused = [fault for fault in self._unused if fault._kind == "never_boots"]
+        self._pending = [fault for fault in self._pending if fault._kind == "never_boots"]
 
     def _validate(self, fault: Fault) -> None:
         if not isinstance(fault, Fault):
@@ -112,8 +115,10 @@ class Injector:
             require_known("machine", fault._after, self._machines)
 
     def _arm(self, fault: Fault) -> None:
+        """Make the fault wait for its trigger, or schedule it at once if it has none."""
         if fault._kind == "never_boots":
-            self._world.once(partial(self._is_reused, fault._target, fault._target), partial(self._inject, fault))
+            has_successor = partial(self._is_host_reused, fault._target, previous=fault._target)
+            self._world.once(has_successor, partial(self._inject, fault))
         elif fault._kind == "broken_daemon_set":
             self._world.once(self.workloads.has_new_node, partial(self._inject, fault))
         elif fault._after:
@@ -131,20 +136,32 @@ class Injector:
             self._inject(fault)
 
     def _inject(self, fault: Fault) -> None:
-        if fault not in self._unused:
+        """Apply the fault to the simulation now, unless it has been cancelled."""
+        if fault not in self._pending:
             return
-        self._unused.remove(fault)
+        self._pending.remove(fault)
+
         if fault._kind == "power_off":
-            if not self._survivors:
-                self._survivors = [machine for machine in self._world.machines() if not machine.deleted]
+            if not self._present_at_power_loss:
+                self._present_at_power_loss = [machine for machine in self._world.machines() if not machine.deleted]
             self._keep_off(fault._target)
         elif fault._kind == "failing_check":
-            until = math.inf if fault._lasting is None else self._world.engine.seconds + fault._lasting.total_seconds()
-            for check in checks_named(fault._target, self._checks):
-                self._failing_until[check] = max(until, self._failing_until.get(check, until))
+            self._fail_checks(fault._target, fault._lasting)
         elif fault._kind == "broken_daemon_set":
             self.workloads.crashes_on_new_nodes = True
-        elif successor := self._machine_on_host_of(fault._target):
+        else:
+            self._prevent_boot_on_host_of(fault._target)
+
+    def _fail_checks(self, name: str, duration: timedelta | None) -> None:
+        """Make the named checks fail for `duration`, or forever. An earlier fault that lasts longer still applies."""
+        until = math.inf if duration is None else self._world.engine.seconds + duration.total_seconds()
+        for check in checks_named(name, self._checks):
+            self._failing_until[check] = max(until, self._failing_until.get(check, until))
+
+    def _prevent_boot_on_host_of(self, original: str) -> None:
+        """Make the Machine that now occupies this original machine's host hang, even after a reboot."""
+        successor = self._machine_on_host_of(original)
+        if successor:
             self._world.plan(successor.name, boot=NEVER)
             self._world.broken.add(successor.name)
 
@@ -157,13 +174,15 @@ class Injector:
                 faults.power_loss(self._world, machine.name)
             else:
                 machine.booted_at = None
-        has_successor = partial(self._is_reused, original, machine.name if machine else "")
+        has_successor = partial(self._is_host_reused, original, machine.name if machine else "")
         self._world.once(has_successor, partial(self._keep_off, original))
 
-    def _is_reused(self, original: str, previous: str) -> bool:
+    def _is_host_reused(self, original: str, previous: str) -> bool:
         """Return whether the host of the machine `original` now has a Machine other than `previous`."""
         machine = self._machine_on_host_of(original)
         return machine is not None and machine.name != previous
 
     def _machine_on_host_of(self, original: str) -> MachineRecord | None:
-        return next((machine for machine in self._world.machines() if machine.server == self._hosts[original]), None)
+        return next(
+            (machine for machine in self._world.machines() if machine.server == self._host_by_machine[original]), None
+        )

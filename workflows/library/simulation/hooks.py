@@ -26,7 +26,11 @@ from workflows.manifests.hook_values import is_always_empty
 from workflows.rehearse.surroundings import Attempt
 from workflows.site import Hook, Site
 
+_SIGTERM_EXIT_CODE = 143
+"""The exit code of a hook's pod that is terminated at its timeout."""
+
 Key = tuple[Phase, str]
+"""The phase and the name that identify a hook."""
 
 
 class Ending(NamedTuple):
@@ -41,28 +45,30 @@ class Hooks:
     """The hooks that the run parameter `hooks` lists, and their calls."""
 
     def __init__(
-        self, site: Site, listed: str, stand_ins: Mapping[str, Callable[..., object]], execute: Collection[str]
+        self, site: Site, hooks_parameter: str, stand_ins: Mapping[str, Callable[..., object]], execute: Collection[str]
     ) -> None:
         self._site = site
         self.calls: list[HookCall] = []
         self.configured: dict[Key, Hook] = {}
-        """In the order in which they run."""
+        """The run's hooks, in the order in which they run."""
         for phase in Phase:
-            names = hooks_of(listed, phase, parse_hooks(listed))
+            names = hooks_of(hooks_parameter, phase, parse_hooks(hooks_parameter))
             self.configured |= {(phase, hook.name): hook for hook in site.hooks_in(phase) if hook.name in names}
+
         self._stand_ins: dict[Key, Callable[..., object]] = {}
         for name in sorted(stand_ins, key=lambda name: "/" in str(name)):  # PHASE/NAME overrides NAME
-            for key in self._keys_of(name):
+            for key in self._select_keys(name):
                 _require_callable(stand_ins[name], self.configured[key])
                 self._stand_ins[key] = stand_ins[name]
-        self._executed: set[Key] = set()
+
+        self._keys_to_execute: set[Key] = set()
         for name in execute:
-            for key in self._keys_of(name):
+            for key in self._select_keys(name):
                 if key in self._stand_ins:
                     raise RunError(f"hook {name} is in both hooks and execute. Next: remove it from one")
                 if self.configured[key].python is None:
                     raise RunError(f"only a pod can run hook {name}. Next: pass a function for it in hooks")
-                self._executed.add(key)
+                self._keys_to_execute.add(key)
 
     def assumed(self) -> list[str]:
         """Return the hooks of which no code has run, because they have none or were never due."""
@@ -73,16 +79,17 @@ class Hooks:
         """Warn about code that the test supplied, if it has not run, or has run with other inputs than in a pod."""
         called = {call.name for call in self.calls if call.executed}
         for phase, name in filter(self._has_code, self.configured):
-            if succeeded and name not in called:  # after a failure, that may be what the test wants to show
+            if succeeded and name not in called:  # a test of a failed run may expect that the hook is not called
                 yield f"hook {name} was never called. Next: add its pool to `changed`, or do not pass the hook"
-            for difference in self._differences(phase, self.configured[phase, name]):
+            for difference in self._differences_from_real_run(phase, self.configured[phase, name]):
                 yield f"{phase} hook {name} {difference}"
 
-    def _differences(self, phase: Phase, hook: Hook) -> Iterator[str]:
+    def _differences_from_real_run(self, phase: Phase, hook: Hook) -> Iterator[str]:
         """Yield the ways in which this hook's simulated calls may mislead the test's author about a real run."""
         calls = [call for call in self.calls if (call.phase, call.name) == (phase.value, hook.name)]
         if not calls:
             return
+
         if (phase, hook.name) in self._stand_ins:
             arguments = set(inspect.signature(self._stand_ins[phase, hook.name]).parameters)
         else:
@@ -96,16 +103,22 @@ class Hooks:
 
         if any(call.result == "false" for call in calls):
             yield "returned False, which counts as success. Next: raise an exception to fail"
-        if phase is not Phase.AFTER_MACHINE:
-            return
+        if phase is Phase.AFTER_MACHINE:
+            yield from self._after_machine_differences(calls, arguments)
+
+    def _after_machine_differences(self, calls: list[HookCall], arguments: set[str]) -> Iterator[str]:
+        """Warn if an `afterMachine` hook takes the argument `node` or `prepared`, and gets an unrealistic value."""
         if "node" in arguments and "successor_node" not in arguments:
             yield (
                 "takes node, which in a real run is usually the successor's name too, but never here. "
                 "Next: compare it with successor_node, and test equal names with run_hook"
             )
-        is_unprepared = any(not call.values["prepared"] for call in calls)
-        has_assumed = any(call.phase == Phase.BEFORE_MACHINE.value and not call.executed for call in self.calls)
-        if "prepared" in arguments and is_unprepared and has_assumed:
+
+        got_empty_prepared = any(not call.values["prepared"] for call in calls)
+        before_hook_was_skipped = any(
+            call.phase == Phase.BEFORE_MACHINE.value and not call.executed for call in self.calls
+        )
+        if "prepared" in arguments and got_empty_prepared and before_hook_was_skipped:
             yield "got an empty prepared. Next: also pass its beforeMachine hook in hooks or execute"
 
     def call(self, phase: Phase, name: str, run_values: Mapping[str, str], now: datetime) -> Attempt:
@@ -114,11 +127,12 @@ class Hooks:
         hook = self.configured[key]
         values = {value: run_values.get(value, "") for value in hook.values} | hook.with_
         if key in self._stand_ins:
-            ending = _call_stand_in(self._stand_ins[key], values)
-        elif key in self._executed:
-            ending = self._run_program(phase, hook, values)
+            outcome = _call_stand_in(self._stand_ins[key], values)
+        elif key in self._keys_to_execute:
+            outcome = self._run_program(phase, hook, values)
         else:
-            ending = Ending()
+            outcome = Ending()
+
         call = HookCall(
             name=name,
             phase=phase.value,
@@ -126,40 +140,41 @@ class Hooks:
             values=MappingProxyType(values),
             at=now,
             executed=self._has_code(key),
-            result=ending.result,
-            error=ending.error,
+            result=outcome.result,
+            error=outcome.error,
         )
         self.calls.append(call)
 
-        if ending.exit_code == 0:
-            return Attempt(ending.result)
-        failure = f"main: Error (exit code {ending.exit_code})"
+        if outcome.exit_code == 0:
+            return Attempt(outcome.result)
+        failure = f"main: Error (exit code {outcome.exit_code})"
         if hook.log_in_message:
-            failure += f": {ending.error}"
+            failure += f": {outcome.error}"
         return Attempt(failure=failure)
 
     def _has_code(self, key: Key) -> bool:
-        return key in self._stand_ins or key in self._executed
+        return key in self._stand_ins or key in self._keys_to_execute
 
-    def _keys_of(self, wanted: str) -> list[Key]:
+    def _select_keys(self, selector: str) -> list[Key]:
         """Return the hooks that NAME or PHASE/NAME selects. Raise RunError if there is none."""
-        keys = [(phase, name) for phase, name in self.configured if wanted in (name, f"{phase}/{name}")]
+        keys = [(phase, name) for phase, name in self.configured if selector in (name, f"{phase}/{name}")]
         if not keys:
-            known = [f"{phase}/{name}" if "/" in str(wanted) else name for phase, name in self.configured]
-            require_known("hook", wanted, dict.fromkeys(known))
+            known = [f"{phase}/{name}" if "/" in str(selector) else name for phase, name in self.configured]
+            require_known("hook", selector, dict.fromkeys(known))
         return keys
 
     def _run_program(self, phase: Phase, hook: Hook, values: Mapping[str, str]) -> Ending:
+        """Run the hook's exported program in a local process."""
         from workflows.library.hook_runs import run_hook  # slow: Hera
 
         settable = {name: value for name, value in values.items() if not is_always_empty(name, phase)}
         try:
-            outcome = run_hook(self._site, phase.value, hook.name, settable)
+            process = run_hook(self._site, phase.value, hook.name, settable)
         except TimeoutExpired:
-            return Ending(143, error=f"it exceeded its timeout of {hook.timeout}")  # a pod would get SIGTERM
-        if outcome:
-            return Ending(result=outcome.result)
-        return Ending(outcome.exit_code, error=outcome.log.strip() or f"exit code {outcome.exit_code}")
+            return Ending(_SIGTERM_EXIT_CODE, error=f"it exceeded its timeout of {hook.timeout}")
+        if process:
+            return Ending(result=process.result)
+        return Ending(process.exit_code, error=process.log.strip() or f"exit code {process.exit_code}")
 
 
 def _require_callable(function: Callable[..., object], hook: Hook) -> None:
@@ -174,6 +189,10 @@ def _require_callable(function: Callable[..., object], hook: Hook) -> None:
 
 
 def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -> Ending:
+    """Call the test's function with the values that it accepts.
+
+    As in a pod, an exception is a failure, and the result is what the function returns, or else what it prints.
+    """
     printed = StringIO()
     returned = None
     try:
@@ -185,9 +204,10 @@ def _call_stand_in(function: Callable[..., object], values: Mapping[str, str]) -
             return Ending(exit_code, error=f"SystemExit: {error}")
     except Exception as error:
         return Ending(1, error=f"{type(error).__name__}: {error}")
+
     if returned is None:
         return Ending(result=printed.getvalue().removesuffix("\n"))
     if isinstance(returned, str):
         return Ending(result=returned)
-    # A Mock returns another one, whose text would differ from run to run.
+    # What JSON cannot encode becomes null. A Mock, for example, returns a Mock whose repr differs from run to run.
     return Ending(result=json.dumps(returned, default=lambda _: None))

@@ -1,4 +1,8 @@
-"""The pools of a simulation: those of the config, completed by the test."""
+"""Decide which pools `simulate` creates, and their sizes.
+
+The config file need not name every pool or give its size. The `pools` argument of `simulate` can override sizes and add
+pools. A size that neither of them gives is assumed.
+"""
 
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
@@ -14,36 +18,40 @@ from workflows.site import Cluster, Site
 CONTROL_PLANE = Scope.CONTROL_PLANE.value
 
 
-def blueprint_for(site: Site, cluster: Cluster, wanted: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
+def blueprint_for(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
     """Return the cluster to simulate, and the pools whose size had to be assumed. Raises RunError."""
     blueprint, _ = of_site(site, cluster)
     control_plane_name = blueprint.control_plane.name
-    sizes = _merge_sizes(cluster, control_plane_name, wanted)
+    sizes = _merge_sizes(cluster, control_plane_name, requested)
     assumed = [name for name, size in sizes.items() if size is None]
+
     # The simulator identifies pools by name alone. If a worker pool has the control plane's name, rename the control
     # plane, because hooks and checks refer to a worker pool by its name.
     if control_plane_name in sizes:
         control_plane_name += "-cp"
-    control_plane = _pool(control_plane_name, sizes.pop(CONTROL_PLANE))
-    pools = tuple(_pool(name, size) for name, size in sizes.items() if size != 0)
+
+    control_plane = _build_pool(control_plane_name, sizes.pop(CONTROL_PLANE))
+    pools = tuple(_build_pool(name, size) for name, size in sizes.items() if size != 0)
     blueprint = blueprint.model_copy(update={"control_plane": control_plane, "workers": pools})
     return blueprint.with_values(defaults_of(site, cluster.namespace, cluster.name)), assumed
 
 
-def _merge_sizes(cluster: Cluster, control_plane_name: str, wanted: Mapping[str, int]) -> dict[str, int | None]:
+def _merge_sizes(cluster: Cluster, control_plane_name: str, requested: Mapping[str, int]) -> dict[str, int | None]:
     """Return the size of each pool: the test's, else the config's, else None."""
     workers = worker_sizes(cluster)
     sizes = {CONTROL_PLANE: cluster.control_plane.replicas if cluster.control_plane else None, **workers}
-    assumed_pool = f"{cluster.name}-workers"
-    for name, size in wanted.items():
+    default_pool = f"{cluster.name}-workers"
+
+    for name, size in requested.items():
+        # A test may refer to the control plane by its object's name, unless a worker pool has that name too.
         key = CONTROL_PLANE if name == control_plane_name and name not in workers else name
         if key not in sizes:
             if _is_misspelled_control_plane(key):
                 require_known("pool", key, [CONTROL_PLANE, *workers])
             if cluster.workers or cluster.worker_order:
-                _require_complete(key, wanted, workers)
-            elif assumed_pool not in wanted:
-                sizes.pop(assumed_pool, None)  # the test's pools take its place
+                _require_all_pools_listed(key, requested, workers)
+            elif default_pool not in requested:
+                sizes.pop(default_pool, None)  # the config names no worker pool, so the test's replace the default
         sizes[key] = size
     return sizes
 
@@ -52,13 +60,13 @@ def _is_misspelled_control_plane(name: str) -> bool:
     return bool(get_close_matches(str(name).lower(), [CONTROL_PLANE], cutoff=0.85))
 
 
-def _require_complete(added: str, wanted: Collection[str], configured: Collection[str]) -> None:
+def _require_all_pools_listed(added: str, requested: Collection[str], configured: Collection[str]) -> None:
     """Raise RunError if the test adds a pool without also listing all the worker pools of the config.
 
     A config need not name every pool, so a new name can be valid. But if a configured pool is omitted, the new name may
     be a misspelling of it.
     """
-    omitted = [name for name in configured if name not in wanted]
+    omitted = [name for name in configured if name not in requested]
     if not omitted:
         return
     try:
@@ -67,7 +75,7 @@ def _require_complete(added: str, wanted: Collection[str], configured: Collectio
         raise RunError(f"{error}. Next: to add it, also list {', '.join(omitted)} in pools") from error
 
 
-def _pool(name: str, size: int | None) -> Pool:
+def _build_pool(name: str, size: int | None) -> Pool:
     try:
         return Pool(name=name, replicas=EXAMPLE_SIZE if size is None else size)
     except ValidationError as error:
@@ -82,6 +90,7 @@ def changed_pools(blueprint: Blueprint, scope: Scope, names: list[str] | None) -
         if scope is Scope.WORKERS:
             return list(blueprint.workers)
         return [blueprint.control_plane, *blueprint.workers]
+
     pools = {CONTROL_PLANE: blueprint.control_plane} | {pool.name: pool for pool in blueprint.pools}
     for name in names:
         require_known("pool", name, pools)

@@ -20,8 +20,8 @@ class Recorder:
         """`values` are the run parameters with which the guards judge a moment."""
         self._world = world
         self._values = values
-        self._hosts = {machine.server: machine.name for machine in world.machines()}
-        self._states: list[tuple[object, ...]] = []
+        self._first_machine_by_host = {machine.server: machine.name for machine in world.machines()}
+        self._last_states: list[tuple[object, ...]] = []
         self.moments: list[Moment] = []
         self.removed: dict[str, str] = {}
         """The pool of each removed machine, in the order of their removal."""
@@ -29,7 +29,7 @@ class Recorder:
         self._record_change()
 
     def follow_until_quiet(self) -> None:
-        """Advance the simulation until no machine has changed for QUIET seconds."""
+        """Advance the simulation until no machine has changed for `QUIET`."""
         recorded = 0
         while recorded != len(self.moments):
             recorded = len(self.moments)
@@ -40,22 +40,24 @@ class Recorder:
         now = self._world.now()
         objects = self._world.objects()
 
-        def opener() -> nullcontext[tuple[Recording, Recording]]:
+        def open_recording() -> nullcontext[tuple[Recording, Recording]]:
             recording = Recording(objects, now)
-            return nullcontext((recording, recording))
+            return nullcontext((recording, recording))  # it serves as both the API and the clock
 
         serving = {machine.server for machine in self._world.machines() if machine.serving}
-        down = tuple(name for host, name in self._hosts.items() if host not in serving)
-        self.moments.append(Moment(now, down, Cluster(opener, self._values)))
+        down = tuple(name for host, name in self._first_machine_by_host.items() if host not in serving)
+        self.moments.append(Moment(at=now, down=down, cluster=Cluster(open_recording, self._values)))
 
     def _record_change(self) -> None:
+        """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
         machines = self._world.machines()
         states: list[tuple[object, ...]] = [
             (machine.name, machine.serving, machine.ready(), machine.deleted) for machine in machines
         ]
-        if states == self._states:
+        if states == self._last_states:
             return
-        self._states = states
+
+        self._last_states = states
         self.record()
         for machine in machines:
             if machine.deleted is not None:

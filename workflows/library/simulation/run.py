@@ -37,12 +37,12 @@ from workflows.rehearse.workflow import Workflow
 from workflows.site import Cluster, Site
 from workflows.site.model import exportable
 
-_LEFT_OUT = ("preconditions", "requiredConditions", "rebootFreed")
+_UNSIMULATED_PARAMETERS = ("preconditions", "requiredConditions", "rebootFreed")
 """The run parameters that need objects or controllers which the simulator lacks."""
 # Polls take most of a simulation's time, so a simulated run polls less often than a real one. Each change and each
 # timer still causes a poll.
 _POLL_INTERVAL = "2m"
-_LAG = 5.0
+_POLL_LAG_SECONDS = 5.0
 
 
 def simulate(  # noqa: PLR0913 - all but the first are optional
@@ -81,33 +81,36 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
     """
     with public_errors():
         site = exportable(site)
-        target = target_of(site, cluster, parameters, None)
-        entry = listed_cluster(site, target.parameters)
-        _require_simulated_provider(site, entry)
-        values = _values(site, entry, target.given)
-        simulated = run_parameters(values)
-        blueprint, assumed = blueprint_for(site, entry, pools or {})
+        target = target_of(site, cluster, parameters, namespace=None)
+        cluster_entry = listed_cluster(site, target.parameters)
+        _require_simulated_provider(site, cluster_entry)
+        values = _parameter_values(site, cluster_entry, target.given)
+        simulated_parameters = run_parameters(values)
+
+        blueprint, pools_of_assumed_size = blueprint_for(site, cluster_entry, pools or {})
         changed_names = None if changed is None else names_in("changed", changed)
-        rolling = changed_pools(blueprint, simulated.scope, changed_names)
+        upgraded_pools = changed_pools(blueprint, simulated_parameters.scope, changed_names)
         start = START if start is None else instant_of("start", start)
 
-        world = start_upgrade(blueprint, rolling, simulated, start=start)
-        if simulated.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
-            world.lag = _LAG
+        world = start_upgrade(blueprint, upgraded_pools, simulated_parameters, start=start)
+        if simulated_parameters.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
+            world.lag = _POLL_LAG_SECONDS
         surroundings = _TestSurroundings(
-            world,
-            Hooks(site, simulated.hooks, hooks or {}, names_in("execute", execute)),
-            Injector(world, decode(simulated.checks), faults),
-            None if approve_after is None else duration_of("approve_after", approve_after),
+            world=world,
+            hooks=Hooks(site, simulated_parameters.hooks, hooks or {}, names_in("execute", execute)),
+            faults=Injector(world, decode(simulated_parameters.checks), faults),
+            approves_after=None if approve_after is None else duration_of("approve_after", approve_after),
         )
-        left_out = [f"size of pool {name}" for name in assumed] + caveats.left_out(site, entry, target.parameters)
+
+        unsimulated = [f"size of pool {name}" for name in pools_of_assumed_size]
+        unsimulated += caveats.left_out(site, cluster_entry, target.parameters)
         messages = [*caveats.export_warnings(site), *target.unused]
 
         recorder = Recorder(world, values)
-        workflow = Workflow(surroundings, simulated)
+        workflow = Workflow(surroundings, simulated_parameters)
         result = workflow.run()
-        messages += _warnings(workflow, result, surroundings, target.parameters)
-        run = _conclude(workflow, result, surroundings, recorder, left_out)
+        messages += _collect_warnings(workflow, result, surroundings, target.parameters)
+        run = _finish_simulation(workflow, result, surroundings, recorder, unsimulated)
     for message in dict.fromkeys(messages):
         warnings.warn(message, stacklevel=2)
     return run
@@ -115,13 +118,15 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
 
 @dataclass
 class _TestSurroundings(Surroundings):
+    """Answers a simulated run's hook calls, health checks and approvals from the arguments of `simulate`."""
+
     world: Simulation
     hooks: Hooks
     faults: Injector
     approves_after: timedelta | None
 
     def in_order(self, phase: Phase, names: list[str]) -> list[str]:
-        return [name for its_phase, name in self.hooks.configured if its_phase is phase and name in names]
+        return [name for hook_phase, name in self.hooks.configured if hook_phase is phase and name in names]
 
     def retries(self, phase: Phase, name: str) -> int:
         return self.hooks.configured[phase, name].retries
@@ -133,7 +138,7 @@ class _TestSurroundings(Surroundings):
         return "a simulated fault" if self.faults.fails(check) else ""
 
     def workload_sessions(self, parameters: Parameters) -> Sessions:
-        return lambda: nullcontext(cast("Client", self.faults.workloads))  # the comparison only lists
+        return lambda: nullcontext(cast("Client", self.faults.workloads))  # the run calls only its `list`
 
     def last_change(self) -> float:
         return self.faults.last_change
@@ -147,7 +152,7 @@ def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
         )
 
 
-def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
+def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
     values = {
         "pollInterval": _POLL_INTERVAL,
@@ -157,13 +162,16 @@ def _values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[
     }
     if not site.remediation.enabled:
         values["maxRemediations"] = "0"  # the pods have no talosconfig then, whatever the parameter says
-    simulated = {name: value for name, value in values.items() if name not in _LEFT_OUT}
+    simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
     if WORKLOADS in values.get("preconditions", "").split(","):
         simulated["preconditions"] = WORKLOADS  # the only one for which the simulator has objects
     return simulated
 
 
-def _warnings(workflow: Workflow, result: Result, surroundings: _TestSurroundings, configured: Parameters) -> list[str]:
+def _collect_warnings(
+    workflow: Workflow, result: Result, surroundings: _TestSurroundings, configured: Parameters
+) -> list[str]:
+    """Return the warnings about hooks and faults and, if the run succeeded, about why a real run might not."""
     succeeded = not result.exit
     messages = list(surroundings.hooks.warnings(succeeded=succeeded))
     messages += caveats.fault_warnings(surroundings.faults, configured)
@@ -173,8 +181,8 @@ def _warnings(workflow: Workflow, result: Result, surroundings: _TestSurrounding
     return messages
 
 
-def _conclude(
-    workflow: Workflow, result: Result, surroundings: _TestSurroundings, recorder: Recorder, left_out: list[str]
+def _finish_simulation(
+    workflow: Workflow, result: Result, surroundings: _TestSurroundings, recorder: Recorder, unsimulated: list[str]
 ) -> SimulatedRun:
     """Follow the machines beyond the end of the run, and return the result."""
     duration = surroundings.world.now() - recorder.moments[0].at
@@ -196,6 +204,6 @@ def _conclude(
         findings=public_findings(result),
         hook_calls=tuple(surroundings.hooks.calls),
         moments=tuple(recorder.moments),
-        not_simulated=(*surroundings.hooks.assumed(), *unused, *left_out),
+        not_simulated=(*surroundings.hooks.assumed(), *unused, *unsimulated),
         log=log_text(workflow.lines),
     )

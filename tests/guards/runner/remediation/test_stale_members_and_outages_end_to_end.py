@@ -58,7 +58,7 @@ def test_gradual_recovery_from_workload_outage_does_not_fail_healthy_rollout(kil
 
     def back() -> None:
         for number, machine in enumerate(sorted(world.machines(), key=lambda m: m.uid)):
-            before[machine.name] = copy.deepcopy(world._object(machine))
+            before[machine.name] = copy.deepcopy(world._render(machine))
             again[machine.name] = world.engine.seconds + 4.0 * number
             world.engine.after(4.0 * number + 0.1, lambda machine=machine: world.touch(machine))
         faults.restore_workload(world)

@@ -1,0 +1,85 @@
+"""Resolve the faults and pools that the user names with the options of `rehearse`.
+
+For example, `--fault stuck@workers` selects the fault `stuck`, and the first worker pool that the simulated commit
+changes. An invalid choice raises ValueError with a message for the user.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from guards.parameters import Scope
+from guards.shared.text import did_you_mean
+from guards.simulator.catalogue import FAULTS
+from guards.simulator.fault import Fault
+from guards.simulator.state import KUBEADM
+from workflows.rehearse.blueprint import Blueprint, Pool
+
+BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
+"""For each rule ID, a simulated fault that triggers the rule. If several do, the first in FAULTS is used."""
+
+
+class Injection(NamedTuple):
+    """A fault and the pool into which it is injected."""
+
+    fault: Fault
+    pool: Pool
+
+
+def find_fault(name: str, noun: str = "fault", other_names: Iterable[str] = ()) -> Fault:
+    """Return the simulated fault with this name or rule ID.
+
+    If there is none, raise ValueError with a "did you mean" hint drawn from the fault names, rule IDs and
+    `other_names`. The message calls the name a `noun`.
+    """
+    fault = FAULTS.get(name) or BY_RULE.get(name)
+    if fault is None:
+        hint = did_you_mean(name, (*other_names, *FAULTS, *BY_RULE))
+        raise ValueError(f"unknown {noun} {name!r}{hint}")
+    return fault
+
+
+def parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool]) -> Injection:
+    """Parse `--fault NAME[@POOL]`, and choose the first pool that fits. Raises ValueError."""
+    name, _, target_name = text.partition("@")
+    fault = find_fault(name)
+    targets = _pools_by_target(blueprint)
+    if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
+        raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
+    if target_name and target_name not in targets:
+        hint = did_you_mean(target_name, targets) or f", known: {', '.join(targets)}"
+        raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {target_name!r}{hint}")
+
+    in_scope = targets.get(fault.scope, blueprint.pools)
+    requested = targets.get(target_name, blueprint.pools)
+    candidates = [pool for pool in in_scope if pool in requested]
+    if not candidates:
+        raise ValueError(f"--fault {text}: applies to {fault.scope} only; use {name}@{fault.scope}")
+
+    target = next((pool for pool in candidates if pool in changed_pools), None)
+    if target is None:
+        raise ValueError(f"--fault {text}: no machine of {candidates[0].name} is replaced in this rehearsal")
+    if fault.replicas not in (0, target.replicas):
+        raise ValueError(
+            f"--fault {text}: needs a pool of {fault.replicas} machines, {target.name} has {target.replicas}"
+        )
+    return Injection(fault, target)
+
+
+def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
+    """Return each valid target of `--fault NAME@TARGET`, with the pools that it selects."""
+    scopes = {str(Scope.WORKERS): blueprint.workers, str(Scope.CONTROL_PLANE): (blueprint.control_plane,)}
+    return scopes | {pool.name: (pool,) for pool in blueprint.pools}
+
+
+def select_changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
+    """Return the pools that the simulated commit changes: the one named by `only`, or else all pools in `scope`.
+
+    Raises ValueError if no pool has that name.
+    """
+    known = {pool.name: pool for pool in blueprint.pools}
+    if only is not None:
+        if only not in known:
+            hint = did_you_mean(only, known) or f", known: {', '.join(known)}"
+            raise ValueError(f"--only {only}: {blueprint.cluster} has no such pool{hint}")
+        return (known[only],)
+    return _pools_by_target(blueprint).get(scope, blueprint.pools)

@@ -1,0 +1,83 @@
+"""End a simulated run that would wait forever.
+
+A real run in enforce mode can wait forever, for example for a check that never passes. A simulation must end, so the
+watchdog declares the run *held* once no machine has changed for longer than all the run's timers together.
+"""
+
+from collections.abc import Callable
+from datetime import timedelta
+from functools import partial
+
+from guards.core.verdict import Finding, Wait
+from guards.kube.ports import Object
+from guards.parameters import Parameters
+from guards.shared.canary import parse_canary
+from guards.shared.check_specs import decode
+from workflows.rehearse.surroundings import Surroundings
+
+STANDSTILL_MARGIN = timedelta(minutes=30)
+"""How long a run may stand still beyond its own timers, which covers the back-off of Cluster API's controllers."""
+MAX_IDLE_SUSPENSIONS = 20
+"""How often a run may be suspended while no machine changes."""
+CHECK_INTERVAL_SECONDS = 60
+
+MachineStates = list[tuple[str, bool]]
+"""The name of each machine, and whether it is in service."""
+
+
+class RunHeld(BaseException):
+    """Ends a run that would wait forever. Its arguments are the findings that hold the run.
+
+    It does not derive from Exception, so that the step does not catch it and clean up as after a failure.
+    """
+
+
+class Watchdog:
+    """Raises RunHeld if a run stands still for too long, or is suspended too often without progress."""
+
+    def __init__(
+        self, surroundings: Surroundings, parameters: Parameters, get_findings: Callable[[], list[Finding]]
+    ) -> None:
+        self._surroundings = surroundings
+        self._world = surroundings.world
+        self._parameters = parameters
+        self._get_findings = get_findings
+        self._idle_suspensions = 0
+
+    def watch(self, pod: Object) -> None:
+        """Check for a standstill at intervals, for as long as the Workflow node `pod` is running."""
+        self._check(pod, self._machine_states(), changed_at=self._world.engine.seconds)
+
+    def count_suspension(self, wait: Wait) -> None:
+        """Count a wait for a window or an approval. Raise RunHeld if there were too many since a machine changed."""
+        self._idle_suspensions += 1
+        if self._idle_suspensions > MAX_IDLE_SUSPENSIONS:
+            raise RunHeld(wait.finding)
+
+    def _check(self, pod: Object, last_states: MachineStates, changed_at: float) -> None:
+        """Check once, and schedule the next check. `changed_at` is the simulated second of the last change."""
+        if pod["phase"] != "Running":
+            return
+
+        now = self._world.engine.seconds
+        states = self._machine_states()
+        if states != last_states:
+            changed_at = now
+            self._idle_suspensions = 0
+
+        idle_seconds = now - max(changed_at, self._surroundings.last_change())
+        if idle_seconds > _longest_standstill(self._parameters).total_seconds():
+            raise RunHeld(*self._get_findings())
+        self._world.engine.after(CHECK_INTERVAL_SECONDS, partial(self._check, pod, states, changed_at))
+
+    def _machine_states(self) -> MachineStates:
+        return [(machine.name, machine.serving) for machine in self._world.machines()]
+
+
+def _longest_standstill(parameters: Parameters) -> timedelta:
+    """Return how long a run can stand still and yet go on: all its timers, one after the other."""
+    soak = max((pool.soak for pool in parse_canary(parameters.canary).values()), default=timedelta(0))
+    stable = max((check.stable_seconds for check in decode(parameters.checks)), default=0)
+    timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)
+    remediation = parameters.max_remediations * (parameters.stuck_after + timeout)
+    return soak + timedelta(seconds=stable) + timeout + remediation + STANDSTILL_MARGIN
