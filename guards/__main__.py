@@ -34,16 +34,16 @@ class Interrupted(BaseException):
 def main(argv: list[str] | None = None) -> int:
     """Run the step and return its exit code. The log goes to stdout, and a bug's traceback to stderr."""
     stop = threading.Event()
-    ended: SimpleQueue[int | BaseException] = SimpleQueue()
+    outcome_queue: SimpleQueue[int | BaseException] = SimpleQueue()
     journal = None
     if argv is None:
         argv = sys.argv[1:]
     try:
         _on_signal(_interrupt)
         journal = _journal()
-        work = (argv, journal, stop, ended)
-        threading.Thread(target=_work, args=work, name="step", daemon=True).start()
-        result = ended.get()
+        thread_args = (argv, journal, stop, outcome_queue)
+        threading.Thread(target=_run_in_thread, args=thread_args, name="step", daemon=True).start()
+        result = outcome_queue.get()
         _on_signal(_ignore_signal)
     except Interrupted as interrupted:
         stop.set()
@@ -57,13 +57,13 @@ def main(argv: list[str] | None = None) -> int:
     return result
 
 
-def _work(
-    argv: list[str], journal: "Journal", stop: threading.Event, ended: "SimpleQueue[int | BaseException]"
+def _run_in_thread(
+    argv: list[str], journal: "Journal", stop: threading.Event, outcome_queue: "SimpleQueue[int | BaseException]"
 ) -> None:
     try:
-        ended.put(_run(argv, journal, stop))
+        outcome_queue.put(_run(argv, journal, stop))
     except BaseException as error:  # re-raised in the main thread: a bug, or the SystemExit of --help
-        ended.put(error)
+        outcome_queue.put(error)
 
 
 def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:

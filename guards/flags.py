@@ -2,14 +2,8 @@
 
 Precedence: flag, file, environment, default.
 
-A *verb* is the subcommand that selects a step, and a *knob* is the definition of one parameter (`ParameterSpec`). One
-WorkflowTemplate serves all clusters, so the parameter `siteValues` carries each cluster's settings from `rollout.yaml`.
-They fill in the parameters that a run leaves empty:
-
-    defaults:
-      deadline: "48h"
-    default/homelab:
-      enforce: "true"
+A *verb* is the subcommand that selects a step. A parameter that a run leaves empty gets the cluster's setting from
+`rollout.yaml`, which arrives in the parameter `siteValues` (see `guards.shared.site_values`).
 """
 
 import argparse
@@ -55,8 +49,8 @@ VERBS = {
     "backstop": "start the runs of lost events, continue rollouts, and announce what waits (takes no flag of a run)",
 }
 
-_FLAGS = (*KNOBS, *(knob for knob in BACKSTOP_KNOBS if knob.field not in Parameters.model_fields))
-_FLAG_BY_NAME = {knob.name: knob for knob in _FLAGS}
+_FLAGS = (*KNOBS, *(spec for spec in BACKSTOP_KNOBS if spec.field not in Parameters.model_fields))
+_FLAG_BY_NAME = {spec.name: spec for spec in _FLAGS}
 
 Model = TypeVar("Model", bound=BaseModel)
 StepParameters = Parameters | BackstopParameters | RoundParameters | SubmitParameters | VerdictParameters
@@ -120,16 +114,17 @@ def _file_values(arguments: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _all_values(
-    arguments: Mapping[str, Any], environment: Mapping[str, str], knobs: tuple[ParameterSpec, ...]
+    arguments: Mapping[str, Any], environment: Mapping[str, str], specs: tuple[ParameterSpec, ...]
 ) -> dict[str, str]:
     """Merge the environment, the file and the flags. Raise BadInput for a flag of another verb."""
-    allowed = {knob.field for knob in knobs}
-    passed = [knob for knob in _FLAGS if arguments[knob.field] is not None]
-    foreign = ", ".join(knob.flag for knob in passed if knob.field not in allowed)
+    allowed = {spec.field for spec in specs}
+    passed = [spec for spec in _FLAGS if arguments[spec.field] is not None]
+    foreign = ", ".join(spec.flag for spec in passed if spec.field not in allowed)
     if foreign:
         raise BadInput(f"{foreign}: not a flag of {arguments['verb']}; python -m guards --help lists verbs and flags")
-    from_environment = {knob.name: environment[knob.env] for knob in knobs if knob.env in environment}
-    from_flags = {knob.name: arguments[knob.field] for knob in passed}
+
+    from_environment = {spec.name: environment[spec.env] for spec in specs if spec.env in environment}
+    from_flags = {spec.name: arguments[spec.field] for spec in passed}
     return from_environment | _file_values(arguments) | from_flags
 
 
@@ -149,9 +144,9 @@ def read_submit_parameters(texts: Mapping[str, str]) -> SubmitParameters:
     inputs = dict(texts)
     namespace, name = find_cluster(inputs.pop("cluster", ""), inputs.pop("clusters", "").split(","))
     arguments = {"clusterName": name, "clusterNamespace": namespace}
-    for knob in ASKED:
-        if value := inputs.pop(knob.name, ""):
-            arguments.setdefault(knob.name, value)
+    for spec in ASKED:
+        if value := inputs.pop(spec.name, ""):
+            arguments.setdefault(spec.name, value)
     read_parameters(arguments)
     return _validate({**inputs, "arguments": arguments}, SubmitParameters, SUBMIT_KNOBS)
 
@@ -178,18 +173,20 @@ def filled_in(texts: Mapping[str, str]) -> Mapping[str, str]:
     if not texts.get("siteValues"):
         return texts
     try:
-        known = read_site_values(texts["siteValues"])
+        values_by_cluster = read_site_values(texts["siteValues"])
     except ValueError as error:
         raise BadInput(
             f"siteValues: {texts['siteValues']!r} is not a YAML or JSON mapping of values by Cluster and parameter"
         ) from error
+
     cluster = f"{texts.get('clusterNamespace', 'default')}/{texts.get('clusterName')}"
-    values = known.get("", {}) | known.get(cluster, {})
+    values = values_by_cluster.get("", {}) | values_by_cluster.get(cluster, {})
     defaults = {name: value for name, value in values.items() if not texts.get(name)}
     return {**texts, **defaults}
 
 
-def _validate(texts: Mapping[str, Any], model: type[Model], knobs: tuple[ParameterSpec, ...]) -> Model:
+def _validate(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
+    """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release."""
     contract = texts.get("contract", CONTRACT)
     if contract not in (CONTRACT, ENFORCING_CONTRACT):
         raise BadInput(
@@ -197,7 +194,8 @@ def _validate(texts: Mapping[str, Any], model: type[Model], knobs: tuple[Paramet
             "bring both to the same release (capi-rollout export, then sync)",
             Exit.CONTRACT,
         )
-    unknown = sorted(set(texts) - {knob.name for knob in knobs})
+
+    unknown = sorted(set(texts) - {spec.name for spec in specs})
     if unknown:
         raise BadInput(
             f"the WorkflowTemplate sends {', '.join(unknown)}, which this image does not know: "
@@ -218,6 +216,7 @@ def read_file(path: Path) -> dict[str, str]:
         raise BadInput(f"parameter file {path}: {error.strerror}") from error
     except ValueError as error:
         raise BadInput(f"parameter file {path}: is not JSON ({error})") from error
+
     if not isinstance(rows, list) or not all(_is_parameter(row) for row in rows):
         raise BadInput(f'parameter file {path}: expected [{{"name": "clusterName", "value": "homelab"}}, …]')
     texts = {row["name"]: row["value"] for row in rows}
@@ -232,16 +231,17 @@ def _is_parameter(row: object) -> bool:
 
 def _error_message(detail: Mapping[str, object]) -> str:
     """Format one pydantic error, as in `clusterName (--cluster-name): is required`."""
-    where = detail["loc"]
-    name = str(where[0]) if isinstance(where, tuple) and where else "parameters"
-    knob = _FLAG_BY_NAME.get(name)
-    label = f"{name} ({knob.flag})" if knob else name
+    location = detail["loc"]
+    name = str(location[0]) if isinstance(location, tuple) and location else "parameters"
+    spec = _FLAG_BY_NAME.get(name)
+    label = f"{name} ({spec.flag})" if spec else name
     if detail["type"] == "missing":
         return f"{label}: is required"
+
     message = str(detail["msg"]).removeprefix("Value error, ")
-    seen = "" if repr(detail.get("input")) in message else f", not {detail.get('input')!r}"
-    expected = f"must be one of {', '.join(knob.choices)}" if knob and knob.choices else message
-    return f"{label}: {expected}{seen}"
+    actual = "" if repr(detail.get("input")) in message else f", not {detail.get('input')!r}"
+    expected = f"must be one of {', '.join(spec.choices)}" if spec and spec.choices else message
+    return f"{label}: {expected}{actual}"
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -257,8 +257,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("file", nargs="?", metavar="PARAMETERS.json", help="parameter file in Argo's format")
     parser.add_argument("--kubeconfig", help="management cluster (default: in-cluster, $KUBECONFIG, ~/.kube/config)")
     parser.add_argument("--context", help="kubeconfig context")
-    for knob in _FLAGS:
-        default = "required" if knob.default is None else f"default {knob.default or 'empty'}"
-        shape = f"{{{','.join(knob.choices)}}}" if knob.choices else knob.field.rsplit("_", 1)[-1].upper()
-        parser.add_argument(knob.flag, dest=knob.field, metavar=shape, help=f"{knob.help} ({default}; {knob.env})")
+
+    for spec in _FLAGS:
+        default = "required" if spec.default is None else f"default {spec.default or 'empty'}"
+        metavar = f"{{{','.join(spec.choices)}}}" if spec.choices else spec.field.rsplit("_", 1)[-1].upper()
+        parser.add_argument(spec.flag, dest=spec.field, metavar=metavar, help=f"{spec.help} ({default}; {spec.env})")
     return parser

@@ -101,13 +101,13 @@ class BackstopStarts(StrEnum):
     ALL = "all"
 
 
-def _generation(text: str) -> str:
+def _validate_generation(text: str) -> str:
     if text and not re.fullmatch(r"[1-9]\d{0,18}", text):
         raise ValueError(f"{text!r} is not a metadata.generation (a whole number, or empty)")
     return text
 
 
-def _condition_types(value: object) -> object:
+def _parse_condition_types(value: object) -> object:
     """Parse and validate comma-separated condition types. Empty text yields none.
 
     Spaces and duplicates are ignored, but an empty entry between commas is an error.
@@ -136,19 +136,19 @@ def required_of(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
     return tuple(dict.fromkeys(kind for prefix, _, kind in parts if prefix in ("", scope)))
 
 
-ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_condition_types)]
+ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_parse_condition_types)]
 
 
-_knob: Any = Field
+_field: Any = Field
 """An untyped alias of pydantic's `Field`, so that type checkers accept a string default such as "30s" for a duration.
 
 The default is validated like any value that the Workflow passes.
 """
 
 
-def _template_knob(default: str, **options: Any) -> Any:
+def _template_field(default: str, **options: Any) -> Any:
     """Return a field that the WorkflowTemplate sets itself, so that it is no argument of a run."""
-    return _knob(default, json_schema_extra={"own": True}, **options)
+    return _field(default, json_schema_extra={"own": True}, **options)
 
 
 class Parameters(BaseModel):
@@ -163,126 +163,128 @@ class Parameters(BaseModel):
     )
 
     cluster_name: Name = Field(description="Name of the Cluster API Cluster.")
-    cluster_namespace: Name = _knob("default", description="Namespace of the Cluster.")
-    scope: Scope = _knob(Scope.ALL, description="Machines to supervise.")
-    max_concurrent_unavailable: Count = _knob(
+    cluster_namespace: Name = _field("default", description="Namespace of the Cluster.")
+    scope: Scope = _field(Scope.ALL, description="Machines to supervise.")
+    max_concurrent_unavailable: Count = _field(
         "1", ge=1, le=10_000,
         description="Maximum number of machines per scope that may be unavailable or deleting at the same time. "
         "A larger value does not speed up one pool, or pools with hooks or storage steps.",
     )  # fmt: skip
-    poll_interval: Period = _knob(
+    poll_interval: Period = _field(
         "30s", description="Maximum time between polls. A watch event triggers an earlier poll."
     )
-    control_plane_timeout: Period = _knob(
+    control_plane_timeout: Period = _field(
         "45m", description="Fail the run if the control plane makes no progress for this long."
     )
-    workers_timeout: Period = _knob("60m", description="Fail the run if the workers make no progress for this long.")
-    handover_grace: Duration = _knob(
+    workers_timeout: Period = _field("60m", description="Fail the run if the workers make no progress for this long.")
+    handover_grace: Duration = _field(
         "2m",
         description="How long a new control-plane machine may still be starting while the next one is already "
         "deleting (G3). 0s allows no overlap.",
     )
-    budget_scope: BudgetScope = _knob(
+    budget_scope: BudgetScope = _field(
         BudgetScope.SCOPE,
         description="Give the control plane and the workers a budget each (scope) or a shared one (cluster).",
     )
-    max_remediations: Count = _knob(
+    max_remediations: Count = _field(
         "0",
         ge=0,
         le=100,
         description="Maximum reboots and deletes per generation and per 24 h. 0 disables remediation.",
     )
-    remediate: Remediate = _knob(
+    remediate: Remediate = _field(
         Remediate.REBOOT_DELETE,
         description="Allowed remediation actions. Use reboot to never delete a Machine, e.g. with local disks.",
     )
-    reboot_mode: RebootMode = _knob(RebootMode.POWERCYCLE, description="Talos reboot mode for remediation.")
-    stuck_after: Period = _knob(
+    reboot_mode: RebootMode = _field(RebootMode.POWERCYCLE, description="Talos reboot mode for remediation.")
+    stuck_after: Period = _field(
         "30m",
         description="Time without progress after which a machine is stuck. Bare metal can take 20-30 min to boot.",
     )
-    required_conditions: ConditionTypes = _knob(
+    required_conditions: ConditionTypes = _field(
         "",
         description="Comma-separated Machine conditions that must be True for a machine to be available. "
         "The prefix workers: or control-plane: limits one to that scope.",
     )
-    tcp_generation: Annotated[str, AfterValidator(_generation)] = _knob(
+    tcp_generation: Annotated[str, AfterValidator(_validate_generation)] = _field(
         "", description="metadata.generation of the control plane that started this run. Set by the trigger."
     )
-    acknowledge: Switch = _knob("false", description="Start even if the last run for the same specs failed.")
-    allow_two_control_planes: Switch = _knob(
+    acknowledge: Switch = _field("false", description="Start even if the last run for the same specs failed.")
+    allow_two_control_planes: Switch = _field(
         "false", description="Allow a two-machine control plane. etcd cannot tolerate a failure during the rollout."
     )
-    allow_talos_admin: Switch = _knob("false", description="Accept an os:admin Talos credential.")
-    repair_after: Period = _knob(
+    allow_talos_admin: Switch = _field("false", description="Accept an os:admin Talos credential.")
+    repair_after: Period = _field(
         "10m",
         description="Enforce mode: how long a Node must not be Ready before its machine counts as broken. "
         "Choose more than a reboot takes.",
     )
-    repair: Switch = _knob(
+    repair: Switch = _field(
         "false",
         description="Enforce mode: remove only unavailable machines, even if more are down than the budget allows. "
         "Implies acknowledge.",
     )
-    repair_machines: MachineNames = _knob(
+    repair_machines: MachineNames = _field(
         "",
         description="Enforce mode: comma-separated Machines whose data exists elsewhere. With repair, they may be "
         "removed while another machine is down. Without it, an outdated successor is retried although its hook or "
         "a check fails. Implies acknowledge.",
     )
 
-    site_values: str = _template_knob(
+    site_values: str = _template_field(
         "",
         description="Defaults for empty parameters, as YAML or JSON: Cluster namespace/name -> parameter -> value. "
         "The key `defaults` (in JSON, the empty key) applies to all Clusters.",
     )
-    notify: Notify = _template_knob(Notify.NOBODY, description="Notification receiver type.")
-    notify_secret: OptionalName = _template_knob("", description="Secret that holds the receiver's URL.")
-    windows: Annotated[str, parses_with(parse_windows)] = _template_knob(
+    notify: Notify = _template_field(Notify.NOBODY, description="Notification receiver type.")
+    notify_secret: OptionalName = _template_field("", description="Secret that holds the receiver's URL.")
+    windows: Annotated[str, parses_with(parse_windows)] = _template_field(
         "", description="Maintenance windows. Enforce mode grants permits only inside them."
     )
-    enforce: Switch = _template_knob("false", description="Grant permits for the Cluster's admission gate.")
-    control_plane_provider: Name = _template_knob(
+    enforce: Switch = _template_field("false", description="Grant permits for the Cluster's admission gate.")
+    control_plane_provider: Name = _template_field(
         "talos", description="The controlPlaneProvider that the Cluster's RBAC, trigger and gate were exported for."
     )
-    worker_order: PoolNames = _template_knob(
+    worker_order: PoolNames = _template_field(
         "", description="Enforce mode: comma-separated MachineDeployments in rollout order. Others follow by name."
     )
-    sync_period: Duration = _template_knob(
+    sync_period: Duration = _template_field(
         "0s", description="Enforce mode: the controllers' --sync-period, for estimates and messages. 0s: unknown."
     )
-    exempt: Texts = _template_knob(
+    exempt: Texts = _template_field(
         "", description="Comma-separated pools that are not gated: control-plane, or workers/NAME."
     )
-    canary: CanaryText = _template_knob("", description="Enforce mode: soak times and approval stops, as JSON by pool.")
-    checks: Annotated[str, parses_with(decode)] = _template_knob(
+    canary: CanaryText = _template_field(
+        "", description="Enforce mode: soak times and approval stops, as JSON by pool."
+    )
+    checks: Annotated[str, parses_with(decode)] = _template_field(
         "", description="Enforce mode: health checks, as JSON."
     )
-    hooks: HooksText = _template_knob("", description="Enforce mode: the names of hooks, as JSON by pool and phase.")
-    storage: Annotated[str, parses_with(parse_storage)] = _template_knob(
+    hooks: HooksText = _template_field("", description="Enforce mode: the names of hooks, as JSON by pool and phase.")
+    storage: Annotated[str, parses_with(parse_storage)] = _template_field(
         "", description="Enforce mode: the storage systems, as JSON."
     )
-    volumes: Annotated[str, parses_with(parse_volumes)] = _template_knob(
+    volumes: Annotated[str, parses_with(parse_volumes)] = _template_field(
         "", description="Enforce mode: what protects the other volumes, as JSON."
     )
-    all_volumes: Switch = _template_knob(
+    all_volumes: Switch = _template_field(
         "false", description="Enforce mode: the probe `localVolumes` also holds a run for unknown drivers."
     )
-    preconditions: Annotated[str, parses_with(parse_probes)] = _template_knob(
+    preconditions: Annotated[str, parses_with(parse_probes)] = _template_field(
         "", description="Enforce mode: comma-separated probes to run before a permit."
     )
-    reboot_freed: Switch = _template_knob(
+    reboot_freed: Switch = _template_field(
         "false", description="Enforce mode: reboot each freed Sidero host that has no power management."
     )
-    waive: Waivers = _template_knob("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
-    deadline: Duration = _template_knob(
+    waive: Waivers = _template_field("", description="Comma-separated preconditions to ignore: RULE or RULE/NAME.")
+    deadline: Duration = _template_field(
         "0s", description="Fail the run after this much time outside deliberate waits. 0s leaves the deadline to Argo."
     )
-    contract: str = _template_knob(CONTRACT, description="Contract version of the WorkflowTemplate.")
-    workflow_name: OptionalName = _template_knob("", description="Name of this Workflow.")
-    workflow_namespace: OptionalName = _template_knob("", description="Namespace of this Workflow.")
-    workflow_uid: str = _template_knob("", max_length=64, description="UID of this Workflow.")
-    node_name: OptionalName = _template_knob("", description="Node that runs this pod.")
+    contract: str = _template_field(CONTRACT, description="Contract version of the WorkflowTemplate.")
+    workflow_name: OptionalName = _template_field("", description="Name of this Workflow.")
+    workflow_namespace: OptionalName = _template_field("", description="Namespace of this Workflow.")
+    workflow_uid: str = _template_field("", max_length=64, description="UID of this Workflow.")
+    node_name: OptionalName = _template_field("", description="Node that runs this pod.")
 
     @property
     def acknowledges(self) -> bool:
@@ -324,24 +326,24 @@ class BackstopParameters(BaseModel):
     model_config = _VERB_CONFIG
 
     namespaces: Names = Field(description="Comma-separated namespaces that contain Clusters.")
-    control_planes: Texts = _knob(
+    control_planes: Texts = _field(
         "",
         validate_default=True,
         description="Comma-separated NAMESPACE/KIND of the control planes, or `none`. Empty: each TalosControlPlane.",
     )
-    skip_clusters: Texts = _knob(
+    skip_clusters: Texts = _field(
         "", validate_default=True, description="Comma-separated NAMESPACE/NAME of the Clusters with `trigger: false`."
     )
-    clusters: Texts = _knob(
+    clusters: Texts = _field(
         "",
         validate_default=True,
         description="Comma-separated NAMESPACE/NAME of the Clusters to compare with the record in their Lease.",
     )
-    starts: BackstopStarts = _knob(
+    starts: BackstopStarts = _field(
         BackstopStarts.LOST_EVENTS,
         description="The runs to start: those of lost events, also those that continue a rollout, or all.",
     )
-    ping_secret: OptionalName = _knob("", description="Secret that holds the URL to ping after the pass.")
+    ping_secret: OptionalName = _field("", description="Secret that holds the URL to ping after the pass.")
     workflow_namespace: Name = Field(description="Namespace of the runs.")
     instance_id: str = Field(
         "",
@@ -436,14 +438,14 @@ class ParameterSpec:
         return ENV_PREFIX + self.field.upper()
 
 
-def _knobs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
-    rows = []
+def _parameter_specs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
+    specs = []
     for field, info in model.model_fields.items():
         choices: tuple[str, ...] = ()
         if isinstance(info.annotation, type) and issubclass(info.annotation, StrEnum):
             choices = tuple(info.annotation)
         extra: Any = info.json_schema_extra or {}
-        rows.append(
+        specs.append(
             ParameterSpec(
                 name=to_camel(field),
                 field=field,
@@ -453,13 +455,13 @@ def _knobs(model: type[BaseModel]) -> tuple[ParameterSpec, ...]:
                 own=bool(extra.get("own")),
             )
         )
-    return tuple(rows)
+    return tuple(specs)
 
 
-KNOBS = _knobs(Parameters)
+KNOBS = _parameter_specs(Parameters)
 """The specifications of all run parameters, in the order of the WorkflowTemplate's arguments."""
 
-ASKED = tuple(knob for knob in KNOBS if not knob.own)
+ASKED = tuple(spec for spec in KNOBS if not spec.own)
 """The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
 
 
@@ -469,7 +471,7 @@ def as_texts(parameters: object) -> dict[str, str]:
         return {}
     if not isinstance(parameters, Mapping):
         raise ValueError(f"parameters is {described(parameters)}, expected a mapping of names to values")
-    known = [knob.name for knob in ASKED]
+    known = [spec.name for spec in ASKED]
     texts = {}
     for name, value in parameters.items():
         if name not in known:
@@ -485,15 +487,15 @@ OF_A_REPAIR = ("repair", "repairMachines")
 OF_ONE_RUN = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *OF_A_REPAIR)
 """The parameters that say what one run is for. The others are its limits, which the config file can set too."""
 
-BACKSTOP_KNOBS = _knobs(BackstopParameters)
+BACKSTOP_KNOBS = _parameter_specs(BackstopParameters)
 """The parameter specifications of the `backstop` command, the periodic resync."""
 
-ROUND_KNOBS = _knobs(RoundParameters)
+ROUND_KNOBS = _parameter_specs(RoundParameters)
 """The parameter definitions of `python -m guards round`.
 
 That command's pod displays one stage of a machine's replacement, such as the soak time, as a step in the Argo UI. The
 command has no flags, because only the WorkflowTemplate calls it.
 """
 
-SUBMIT_KNOBS = _knobs(SubmitParameters)
-VERDICT_KNOBS = _knobs(VerdictParameters)
+SUBMIT_KNOBS = _parameter_specs(SubmitParameters)
+VERDICT_KNOBS = _parameter_specs(VerdictParameters)

@@ -55,9 +55,9 @@ def start(argv: list[str], journal: Journal, stop: threading.Event) -> int:
         command = read_command(argv, os.environ)
         client = _client(command, stop)
         try:
-            code = _run_verb(command, client, journal, stop)
-            _end_progress(command, code, client, journal, stop)
-            return code
+            exit_code = _run_verb(command, client, journal, stop)
+            _end_progress(command, exit_code, client, journal, stop)
+            return exit_code
         finally:
             client.close()
     except BadInput as error:
@@ -88,12 +88,15 @@ def _client(command: Command, stop: threading.Event) -> Client:
 
 
 def _run_verb(command: Command, client: Client, journal: Journal, stop: threading.Event) -> int:
-    """Run the verb. Imports are local throughout this module, so that a pod loads only what its verb needs."""
+    """Run the verb. Imports are local throughout this module, so that a pod loads only what its verb needs.
+
+    The `Client` serves as both the cluster and the clock, which is why it is passed twice.
+    """
     parameters = command.parameters
     if isinstance(parameters, BackstopParameters):
         from guards.runner.backstop import run_backstop
 
-        return int(run_backstop(client, client, journal, parameters, _surroundings(parameters)).exit)
+        return int(run_backstop(client, client, journal, parameters, _backstop_services(parameters)).exit)
     if isinstance(parameters, RoundParameters):
         return int(run_round(client, client, journal, parameters).exit)
     if isinstance(parameters, SubmitParameters):
@@ -111,16 +114,19 @@ def _run_verb(command: Command, client: Client, journal: Journal, stop: threadin
         checks = evaluations(parameters, client.connection, tools.secrets)
         drill = Drill(client, client, parameters, tools, checks, _receiver(parameters))
         return int(drill.run(journal).exit)
-    environment = _environment(command.verb, parameters, client, journal, stop)
+    environment = _build_environment(command.verb, parameters, client, journal, stop)
     return int(run_step(command.verb, environment, parameters).exit)
 
 
-def _environment(
+def _build_environment(
     verb: str, parameters: Parameters, client: Client, journal: Journal, stop: threading.Event
 ) -> Environment:
     """Return the clients and monitors that this step of a run needs."""
-    machines = _machines(verb, parameters, client, stop)
-    environment = Environment(client, client, journal, machines, _receiver(parameters))
+    talos = _talos_client(verb, parameters, client, stop)
+    environment = Environment(
+        cluster=client, clock=client, journal=journal, talos=talos, receiver=_receiver(parameters)
+    )
+
     supervises = verb in (*SCOPES, WAIT)
     if supervises and parameters.checks:
         environment = replace(environment, readings=partial(_check_monitor(parameters, client).follow, stop))
@@ -133,21 +139,22 @@ def _environment(
     return environment
 
 
-def _end_progress(command: Command, code: int, client: Client, journal: Journal, stop: threading.Event) -> None:
+def _end_progress(command: Command, exit_code: int, client: Client, journal: Journal, stop: threading.Event) -> None:
     """Reset this pod's progress in Argo to 1/1 if the run continues after it.
 
     A running pod reports an estimate of the remaining work, which Argo would count as done once the pod has ended. If
     the pod's failure ends the run, the estimate stays, and shows how far the run got.
     """
-    goes_on = code == Exit.DONE or (command.verb == ROUND and code == Exit.REFUSED)
-    if goes_on and command.verb in ("preflight", VERDICT, *SCOPES, WAIT, ROUND) and NODE_ID in os.environ:
+    run_continues = exit_code == Exit.DONE or (command.verb == ROUND and exit_code == Exit.REFUSED)
+    reports_progress = command.verb in ("preflight", VERDICT, *SCOPES, WAIT, ROUND)
+    if run_continues and reports_progress and NODE_ID in os.environ:
         journal.progress(1, 1)
         if command.verb in (*SCOPES, WAIT):  # only these have written an estimate to the progress file
             stop.wait(UNTIL_READ)
         count_as_one(client, command.parameters.workflow_namespace, os.environ[NODE_ID])
 
 
-def _machines(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
+def _talos_client(verb: str, parameters: Parameters, client: Client, stop: threading.Event) -> TalosMachines | None:
     """Return a Talos client if this step may reboot or delete stuck machines, else None."""
     if parameters.max_remediations == 0 or verb not in SCOPES:
         return None
@@ -176,7 +183,7 @@ def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Ev
     for it.
     """
     cluster = parameters.cluster_namespace, parameters.cluster_name
-    mark = Path(SECRETS_FOLDER, KUBECONFIGS, connected_key(*cluster))
+    marker_file = Path(SECRETS_FOLDER, KUBECONFIGS, connected_key(*cluster))
 
     @cache
     def monitor() -> "HeartbeatMonitor":
@@ -187,7 +194,7 @@ def _heartbeat_source(parameters: Parameters, client: Client, stop: threading.Ev
         workload = WorkloadCluster(*cluster, mounted(Path(SECRETS_FOLDER)))
         return HeartbeatMonitor(partial(list_leases, workload), client, client.wake)
 
-    return lambda: monitor().follow(stop) if mark.exists() else None
+    return lambda: monitor().follow(stop) if marker_file.exists() else None
 
 
 def _workload_monitor(parameters: Parameters, client: Client, tools: Tools, stop: threading.Event) -> "WorkloadMonitor":
@@ -211,18 +218,21 @@ def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) 
     return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))
 
 
-def _surroundings(parameters: BackstopParameters) -> "Surroundings":
+def _backstop_services(parameters: BackstopParameters) -> "Surroundings":
     """Return what the backstop needs besides the API server: receivers, credentials' expiry dates and a URL to ping."""
     from guards.runner.backstop import Surroundings
     from guards.runner.backstop.expiries import mounted_expiries
 
-    surroundings = Surroundings(_receiver, partial(mounted_expiries, Path(TALOS_FOLDER), Path(SECRETS_FOLDER)))
+    services = Surroundings(_receiver, partial(mounted_expiries, Path(TALOS_FOLDER), Path(SECRETS_FOLDER)))
     if secret := parameters.ping_secret:
         url = SecretUrl(
-            "the service", f"{parameters.workflow_namespace}/{secret}", Path(NOTIFY_FOLDER, secret), LONGEST
+            service="the service",
+            secret=f"{parameters.workflow_namespace}/{secret}",
+            folder=Path(NOTIFY_FOLDER, secret),
+            seconds=LONGEST,
         )
-        return replace(surroundings, ping=url.ping)
-    return surroundings
+        return replace(services, ping=url.ping)
+    return services
 
 
 def _receiver(parameters: Parameters) -> Receiver | None:

@@ -26,9 +26,9 @@ from guards.shared.stages import HOOKS_ENDED
 from guards.shared.text import printable
 
 REPORT = "report"
-LOOK = 5.0
+POLL_SECONDS = 5.0
 """Seconds between polls; a watch event ends the pause early."""
-_ENDED = ("Succeeded", "Failed", "Error")
+_FINAL_PHASES = ("Succeeded", "Failed", "Error")
 
 
 class WorkflowSource(Protocol):
@@ -72,27 +72,33 @@ class Follower:
 
         Return an `Unfinished` result if `timeout` passes or the API stays unreachable for too long.
         """
-        started = self.clock.now()
+        started_at = self.clock.now()
         while True:
             result = self._poll()
             if result is not None:
                 return result
-            left = LOOK if timeout is None else (started + timeout - self.clock.now()).total_seconds()
-            if timeout is not None and left <= 0:
+            seconds_left = (
+                POLL_SECONDS if timeout is None else (started_at + timeout - self.clock.now()).total_seconds()
+            )
+            if timeout is not None and seconds_left <= 0:
                 return Unfinished(
                     Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout)}; the run continues"
                 )
-            self.clock.wait(min(LOOK, left))
+            self.clock.wait(min(POLL_SECONDS, seconds_left))
 
     def _poll(self) -> Result | None:
+        """Read the Workflow once. Return the run's result, or None to keep waiting."""
         try:
             workflow = self.cluster.get(WORKFLOW, self.namespace, self.name)
         except NotFound:
-            if self.workflow:  # otherwise it may have ended long ago, and expired
+            # A Workflow that vanishes while it is followed was deleted. If it was never seen, it may have expired long
+            # ago.
+            if self.workflow:
                 return deleted(self.namespace, self.name)
             return unknown(f"Workflow {self.namespace}/{self.name} is gone")
         except Unreachable as error:
             return self._note_outage(error)
+
         self._unreachable_since = None
         if workflow["metadata"].get("uid") != self.uid:
             return unknown(f"Workflow {self.namespace}/{self.name} is another one of the same name")
@@ -101,22 +107,23 @@ class Follower:
             self._report_new_waits(workflow, self.tell)
         return result_of(workflow)
 
-    def _report_new_waits(self, workflow: Object, tell: Callable[[str], object]) -> None:
+    def _report_new_waits(self, workflow: Object, notify: Callable[[str], object]) -> None:
         suspension = suspensions.active(workflow)
         if suspension and suspension != self._last_suspension:
             self._last_suspension = suspension
-            tell(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
+            notify(f"{self.name} is suspended: {printable(suspension.reason, 2_000)}")
 
         if is_suspended(workflow) and not self._was_suspended:
-            tell(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
+            notify(f"{self.name} is suspended in Argo. Next: capi-rollout explain")
         self._was_suspended = is_suspended(workflow)
 
         queued_since = waiting_since(workflow)
         if queued_since and queued_since != self._queued_since:
             self._queued_since = queued_since
-            tell(f"{self.name} {Queued(queued_since, None)}")
+            notify(f"{self.name} {Queued(queued_since, None)}")
 
     def _note_outage(self, error: Unreachable) -> Result | None:
+        """Return None to keep retrying, or a result once the API has been unreachable for too long."""
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
         if now - self._unreachable_since < OUTAGE_LIMIT:
@@ -136,27 +143,36 @@ def result_of(workflow: Object) -> Result | None:
 
 
 def _reported_result(workflow: Object) -> Result | None:
+    """Return the result that the `report` step has published, or None if the Workflow is still running."""
     phase = text(workflow, "status", "phase")
     message = text(workflow, "status", "message") or "without a message"
-    if phase not in _ENDED:
+    if phase not in _FINAL_PHASES:
         return None
-    if ended := without_slot(workflow):  # past the deadline that `stop` sets, Argo does not wait for the report
+    # A run that ended while it waited for a slot may have no report: `stop` sets a deadline, and Argo does not wait for
+    # the report after it.
+    if ended := without_slot(workflow):
         return ended
+
     attempts = reports(workflow)
     if not attempts:
         return unknown(f"the Workflow ended as {phase} ({message}) without its report")
+
     report = attempts[-1]
-    if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":  # artifact store is down
-        return Result(Exit.DONE, f"{_summary(workflow)}; Argo could not store the report: {text(report, 'message')}")
+    # The report succeeded, but Argo marks its node as Error if the artifact store is down.
+    if text(report, "phase") == "Error" and text(report, "outputs", "exitCode") == "0":
+        return Result(
+            Exit.DONE, f"{_success_message(workflow)}; Argo could not store the report: {text(report, 'message')}"
+        )
     if text(report, "phase") != "Succeeded":
         message = text(report, "message")
         return of_message(message, report) or unknown(f"its report step ended with {message!r}")
+
     stopped_late = any(
         text(node, "displayName") == HOOKS_ENDED and text(node, "phase") == "Failed" for node in nodes_of(workflow)
     )
     if phase != "Succeeded" and not stopped_late:
         return unknown(f"its report step succeeded, but the Workflow ended as {phase} ({message})")
-    return Result(Exit.DONE, _summary(workflow))
+    return Result(Exit.DONE, _success_message(workflow))
 
 
 def unknown(reason: str) -> Result:
@@ -164,7 +180,7 @@ def unknown(reason: str) -> Result:
     return Result(Exit.BUG, f"outcome not established: {reason}. Next: capi-rollout plan")
 
 
-def _summary(workflow: Object) -> str:
+def _success_message(workflow: Object) -> str:
     """Return the status message of a run that has succeeded. Like the exit handler's, it covers every scope."""
     result = of_finished(read_steps(workflow))
     return result.sentence if result and result.sentence else "the rollout is done"

@@ -18,10 +18,12 @@ from guards.runner.session import Session
 
 @dataclass
 class Forecaster:
+    """Warns about the limits that one step's run is expected to reach."""
+
     journal: Journal
     session: Session
     notifier: Notifier | None
-    _logged: set[str] = field(default_factory=set)
+    _logged_keys: set[str] = field(default_factory=set)
     _findings: list[Finding] = field(default_factory=list)
 
     def announce(self, poll: Poll) -> Poll:
@@ -31,11 +33,13 @@ class Forecaster:
             *past_the_deadline(poll, deadline, active_time(poll)),
             *fills_the_workflow(poll, poll.run_state.replaced),
         ]
-        unannounced = [finding for finding in self._findings if finding.key not in self._logged]
+
+        unannounced = [finding for finding in self._findings if finding.key not in self._logged_keys]
         for finding in unannounced:
-            self._logged.add(finding.key)
+            self._logged_keys.add(finding.key)
             self.journal.line(poll.now, finding)
-            # At the first poll, the Lease still has the previous run's state, where the delivery would be recorded.
+            # Deliveries are recorded in the Lease. At the first poll it still has the previous run's state, so store
+            # ours first.
             self.session.renew_and_store(poll)
         return self._send(poll, unannounced)
 

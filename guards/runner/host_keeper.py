@@ -63,18 +63,19 @@ class HostKeeper:
     prober: Prober | None
     look_again: Callable[[], Snapshot]
     """Reads the Machines and the heartbeats anew. Raises KubeError."""
-    _read_at: datetime | None = None
-    _tried_at: datetime | None = None
-    _logged: set[str] = field(default_factory=set)
+    _servers_read_at: datetime | None = None
+    _reboots_tried_at: datetime | None = None
+    _logged_lines: set[str] = field(default_factory=set)
 
     def before_decision(self, poll: Poll) -> Poll:
         """Return the poll with the next hosts recorded, and with the freed ones at their current stage."""
         poll = with_next_hosts(poll)
         if _has_identified_host(poll):
             self.session.renew_and_store(poll)  # no permit is granted until the Lease has the installation
-        if not _has_hosts_to_follow(poll) or not _is_due(self._read_at, poll):
+        if not _has_hosts_to_follow(poll) or not _is_due(self._servers_read_at, poll):
             return poll
-        self._read_at = poll.now
+
+        self._servers_read_at = poll.now
         try:
             servers = read_servers(self.cluster, [host.server for host in left_hosts(poll)])
         except KubeError as error:
@@ -83,25 +84,24 @@ class HostKeeper:
         return with_servers(poll, servers)
 
     def after_decision(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
-        """Reboot a host if one is due. A step that ends reboots none, because nothing would follow it."""
+        """Reboot the hosts that are due, unless the step is ending and so could not watch them come back."""
         if verdict.exit is not None or not _has_hosts_to_follow(poll):
             return poll, verdict
+
         hosts_with_storage = [host for host in left_hosts(poll) if needs_storage_read(poll, host)]
         has_work = bool(hosts_with_storage or reboots.due_hosts(poll))
-        within = READ_EVERY if has_work or is_any_host_awaited(poll) else verdict.poll_within
-        if has_work and _is_due(self._tried_at, poll):
+        next_poll_in = READ_EVERY if has_work or is_any_host_awaited(poll) else verdict.poll_within
+
+        if has_work and _is_due(self._reboots_tried_at, poll):
             for host in hosts_with_storage:
                 self.session.renew_and_store(poll)  # the read can take most of the Lease's duration
                 poll = with_host(poll, self._with_storage_risks(poll, host))
             for host in reboots.due_hosts(poll):
                 poll = self._try_reboot(poll, host)
-            self._tried_at = self.clock.now()
-            if any(
-                host.storage_risks != poll.run_state.freed_hosts[host.server].storage_risks
-                for host in hosts_with_storage
-            ):
-                within = AT_ONCE
-        return poll, replace(verdict, poll_within=min(verdict.poll_within, within))
+            self._reboots_tried_at = self.clock.now()
+            if any(_have_risks_changed(poll, host) for host in hosts_with_storage):
+                next_poll_in = AT_ONCE
+        return poll, replace(verdict, poll_within=min(verdict.poll_within, next_poll_in))
 
     def _try_reboot(self, poll: Poll, host: FreedHost) -> Poll:
         """Reboot the host if that is safe. Return the poll with the host's new stage, or with the obstacle."""
@@ -109,20 +109,23 @@ class HostKeeper:
             return poll
         try:
             talos = self._usable_client(poll)
-            answer = reboots.old_installation(host, talos.identify({host.server: host.addresses})[host.server])
-            if isinstance(answer, str):
+            identities = talos.identify({host.server: host.addresses})
+            answer = reboots.old_installation(host, identities[host.server])
+            if isinstance(answer, str):  # the reason why the old installation was not found
                 # After a reboot request, getting no answer is expected: the host is booting Sidero's agent.
                 return with_host(poll, replace(host, obstacle="" if host.reboots else answer))
             if reboots.has_booted_again(host, answer):
                 returned = replace(host, stage=HostStage.RETURNED, since=poll.snapshot.server_time, obstacle="")
                 return with_host(poll, returned)
-            _withhold_for(reboots.why_no_more(host) or reboots.why_by_hand(poll, host))
-            _withhold_for(_why_data_needs_it(poll, host))
+
+            _withhold_if(reboots.why_no_more(host) or reboots.why_by_hand(poll, host))
+            _withhold_if(_why_data_needs_it(poll, host))
             return self._reboot(poll, host, talos, answer)
         except (Withheld, TalosError, KubeError, Lost) as error:
             return self._note_obstacle(poll, host, str(error))
 
     def _note_obstacle(self, poll: Poll, host: FreedHost, reason: str) -> Poll:
+        """Log why the host is not rebooted, and return the poll with that reason recorded."""
         obstacle = printable(reason, 400)
         self._log_once(poll, f"{host} is not rebooted: {obstacle}")
         if host.stage is HostStage.RELEASED and data_risks(poll, host):
@@ -139,36 +142,39 @@ class HostKeeper:
         return replace(host, storage_risks=storage_risks(self.prober.context(poll.snapshot), poll, host))
 
     def _log_once(self, poll: Poll, text: str) -> None:
-        if text not in self._logged:
-            self._logged.add(text)
+        if text not in self._logged_lines:
+            self._logged_lines.add(text)
             self.journal.line(poll.now, Finding("freed-host", text))
 
     def _usable_client(self, poll: Poll) -> TalosHosts:
         talos = self.prober.tools.hosts if self.prober else None
         if talos is None:
             raise Withheld("this pod has no Talos client")
-        _withhold_for(unusable(talos.credential(), self.clock.now(), poll.parameters))
+        _withhold_if(unusable(talos.credential(), self.clock.now(), poll.parameters))
         return talos
 
     def _reboot(self, poll: Poll, host: FreedHost, talos: TalosHosts, answer: Installation) -> Poll:
+        """Check, record and send one reboot, in the order that the module's docstring explains."""
         if host.scope is Scope.CONTROL_PLANE:
-            _withhold_for(reboots.why_etcd_needs_it(talos.ask(reboots.etcd_peers(poll, host))))
+            _withhold_if(reboots.why_etcd_needs_it(talos.ask(reboots.etcd_peers(poll, host))))
+
         with closing(talos.connect_to(answer)) as channel:
             began_at = self.clock.now()
-            _withhold_for(reboots.why_still_needed(poll, host, boot_service_nodes(self.cluster)))
+            _withhold_if(reboots.why_still_needed(poll, host, boot_service_nodes(self.cluster)))
             self._require_authority(poll)
             self._require_released(host)
-            recorded = self._record_request(poll, host, answer)
+            recorded_host = self._record_request(poll, host, answer)
 
             # Everything is read again, because connecting and the Lease's write may have taken long.
-            read_from = self.clock.now()
+            storage_read_at = self.clock.now()
             host = self._with_storage_risks(poll, host)
-            began_at += self.clock.now() - read_from  # a large storage system has a time limit of its own
+            # Reading a large storage system is slow and has its own time limit, so it does not count towards `FRESH`.
+            began_at += self.clock.now() - storage_read_at
             if obstacle := _why_data_needs_it(replace(poll, snapshot=self.look_again()), host):
                 return self._note_obstacle(poll, host, obstacle)  # this also takes back the record
             self._require_authority(poll)
 
-            host = recorded
+            host = recorded_host
             try:
                 self._require_released(host)
                 if self.clock.now() - began_at > FRESH:
@@ -187,18 +193,18 @@ class HostKeeper:
     def _require_authority(self, poll: Poll) -> None:
         """Raise Withheld unless this run holds the Lease, its step still runs, and nothing on the Cluster stops it."""
         parameters = poll.parameters
-        _withhold_for(self.session.why_not)
+        _withhold_if(self.session.why_not)
         OwnWorkflow(self.cluster, self.session).require_running()
         cluster = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
-        _withhold_for(reboots.why_stopped(cluster_row(cluster, self.cluster.served_version(CLUSTER))))
+        _withhold_if(reboots.why_stopped(cluster_row(cluster, self.cluster.served_version(CLUSTER))))
 
     def _require_released(self, host: FreedHost) -> None:
-        _withhold_for(reboots.why_not_released(read_servers(self.cluster, [host.server]).get(host.server)))
+        _withhold_if(reboots.why_not_released(read_servers(self.cluster, [host.server]).get(host.server)))
 
     def _record_request(self, poll: Poll, host: FreedHost, answer: Installation) -> FreedHost:
         """Record the request before it is sent. The write is a compare-and-swap, so it also proves the Lease."""
         now = poll.snapshot.server_time
-        recorded = replace(
+        recorded_host = replace(
             host,
             stage=HostStage.REBOOTED,
             since=host.since if host.reboots else now,
@@ -207,14 +213,19 @@ class HostKeeper:
             boot_time=answer.boot_time,
             obstacle="it has not acted on an earlier reboot request" if host.reboots else "",
         )
-        if not self.session.store(self.session.lease_state(with_host(poll, recorded))):
+        if not self.session.store(self.session.lease_state(with_host(poll, recorded_host))):
             raise Withheld("the request could not be recorded in the Lease")
-        return recorded
+        return recorded_host
 
 
 def _why_data_needs_it(poll: Poll, host: FreedHost) -> str:
+    """Return why wiping the host now could lose data, or "" if it is safe."""
     risks = data_risks(poll, host)
     return risks[0].text if risks else why_peers_may_be_dead(poll, host)
+
+
+def _have_risks_changed(poll: Poll, earlier: FreedHost) -> bool:
+    return earlier.storage_risks != poll.run_state.freed_hosts[earlier.server].storage_risks
 
 
 def _has_hosts_to_follow(poll: Poll) -> bool:
@@ -229,6 +240,6 @@ def _is_due(last: datetime | None, poll: Poll) -> bool:
     return last is None or poll.now - last >= READ_EVERY
 
 
-def _withhold_for(reason: str | None) -> None:
+def _withhold_if(reason: str | None) -> None:
     if reason:
         raise Withheld(reason)

@@ -22,18 +22,24 @@ def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters:
     """
     lock = LeaseLock(cluster, clock, parameters)
     try:
-        if not lock.is_ours() or lock.acquire(first_pod=False):
+        if not lock.is_ours():
             return ""
-        progress = lock.lease_state.progress
-        if progress is None or all(host.permitted is not None for host in progress.freed_hosts.values()):
+        why_not_acquired = lock.acquire(first_pod=False)
+        if why_not_acquired:
             return ""
-        poll = advance(progress, Observer(cluster, clock, parameters).poll(), parameters)
-        hosts = dict(progress.freed_hosts)
-        for server, host in progress.freed_hosts.items():
-            seen = poll.run_state.freed_hosts.get(server)
-            if seen and seen.machine == host.machine:
-                hosts[server] = replace(host, permitted=seen.permitted)
-        lock.write(replace(lock.lease_state, progress=replace(progress, freed_hosts=hosts)))
+
+        run_state = lock.lease_state.progress
+        if run_state is None or all(host.permitted is not None for host in run_state.freed_hosts.values()):
+            return ""
+
+        snapshot = Observer(cluster, clock, parameters).poll()
+        poll = advance(run_state, snapshot, parameters)
+        hosts = dict(run_state.freed_hosts)
+        for server, host in run_state.freed_hosts.items():
+            current_host = poll.run_state.freed_hosts.get(server)
+            if current_host and current_host.machine == host.machine:
+                hosts[server] = replace(host, permitted=current_host.permitted)
+        lock.write(replace(lock.lease_state, progress=replace(run_state, freed_hosts=hosts)))
     except (KubeError, Lost, Unreadable) as error:
         return f"a freed host may need a reboot by hand, because the last departure could not be recorded: {error}"
     return ""

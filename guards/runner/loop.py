@@ -93,7 +93,8 @@ class _Phases:
         poll = advance(self._session.caught_up(run_state), snapshot, observer.parameters)
         poll = self._forecaster.announce(poll)
         if poll.run_state.progress != run_state.progress:
-            observer.pace.forgive()  # the rate limit is for changes that are no progress
+            # Polls are rate-limited in case objects change constantly. Real progress lifts that limit.
+            observer.pace.forgive()
         if self._gatekeeper is not None:
             poll = self._gatekeeper.with_workflow(poll)
         return poll
@@ -152,20 +153,22 @@ class _Phases:
     def wait_and_read(self, poll: Poll, verdict: Verdict) -> Snapshot:
         """Sleep until the next poll is due or an object changes, and return the next snapshot."""
         rest(self._poller, self._session, poll, verdict.poll_within)
-        for_renewal = self._gatekeeper.renewal.to_relist() if self._gatekeeper else frozenset()
-        return self._poller.poll(whole=verdict.relist, also=for_renewal)
+        kinds_for_renewal = self._gatekeeper.renewal.to_relist() if self._gatekeeper else frozenset()
+        return self._poller.poll(whole=verdict.relist, also=kinds_for_renewal)
 
 
 def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier | None) -> Result:
     """Store the verdict that ends a step, notify, and return its result."""
-    code = Exit(verdict.exit or Exit.DONE)
-    result = Result(code, verdict.sentence, seen_at=poll.now, commands=verdict.commands, causes=verdict.causes)
+    exit_code = Exit(verdict.exit or Exit.DONE)
+    result = Result(exit_code, verdict.sentence, seen_at=poll.now, commands=verdict.commands, causes=verdict.causes)
     result = result.noting(session.summary_of_acts())
+
     if wait := verdict.suspension:
         poll = notifier.before_suspension(poll, verdict) if notifier else poll
         session.suspend(poll, wait)
-        left = wait.until - poll.snapshot.server_time if wait.until else None
-        return replace(result, suspension=wait, resume_in=left)
+        resume_in = wait.until - poll.snapshot.server_time if wait.until else None
+        return replace(result, suspension=wait, resume_in=resume_in)
+
     result = result.noting(expiry_note(poll))
     result = result.noting(session.finish(poll, result))
     if notifier is not None:
@@ -173,18 +176,21 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
     return result
 
 
-def rest(poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = bool) -> None:
+def rest(
+    poller: Poller, session: Session, poll: Poll, period: timedelta, changed: Callable[[], bool] = lambda: False
+) -> None:
     """Sleep for `period`, or until a watched Kubernetes object changes, and keep renewing the Lease meanwhile.
 
     Also return early if `changed()` is true after a renewal. The workloads that the next poll needs are read meanwhile.
     """
     if poller.workloads:
         poller.workloads.ask(workload_queries(poll))
+
     while period > timedelta(0):
-        part = min(period, session.renew_every)
-        if poller.wait(part):
+        interval = min(period, session.renew_every)
+        if poller.wait(interval):
             return
-        period -= part
+        period -= interval
         session.renew_and_store(poll)
         if period and changed():
             return

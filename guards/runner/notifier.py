@@ -5,9 +5,12 @@ Alertmanager accepts them, because it keeps them only in memory.
 
 An unresponsive receiver costs the step only a few seconds each minute. Errors are never logged in full, because the
 receiver's URL is a secret.
+
+The records are in `RunState.told`, which maps the ID of each attempted message to whether its delivery was confirmed.
+If a pod dies between the two records, the next pod finds an unconfirmed ID, and sends the message again as a repeat.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -29,7 +32,7 @@ from guards.runner.session import LeaseSession
 LONGEST = 5.0
 """The timeout in seconds for sending one message."""
 AGAIN_AFTER = timedelta(minutes=1)
-"""How long to send no notifications after a delivery has failed."""
+"""How long all sending pauses after a failed delivery. It is also the interval at which alerts are refreshed."""
 DELIVERY_TIMEOUT = timedelta(minutes=1)
 """The time for which a run's final message is retried."""
 FINAL_RETRY_SECONDS = 10.0
@@ -41,6 +44,7 @@ class Receiver:
     """A notification receiver, whose URL is in a mounted Secret that may change or be missing."""
 
     form: Notify
+    """The type of receiver, such as Slack, which determines the format of the request."""
     secret: str
     """The Secret's `namespace/name`, for error messages."""
     folder: Path
@@ -48,7 +52,7 @@ class Receiver:
 
     def send(self, message: Message) -> str | None:
         """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
-        url = SecretUrl(self.form, self.secret, self.folder, LONGEST)
+        url = SecretUrl(service=self.form, secret=self.secret, folder=self.folder, seconds=LONGEST)
         return url.send("POST", partial(request, self.form, message=message))
 
 
@@ -68,24 +72,25 @@ class Notifier:
         self._journal = journal
         self._receiver = receiver
         self._session = session
-        self._not_before: datetime | None = None
+        self._paused_until: datetime | None = None
+        """The end of the pause that follows a failed delivery."""
         self._last_error: str | None = None
         """The last delivery error, kept so that the same one is not logged every minute."""
         self._sent_at: dict[str, datetime] = {}
         """The time at which this pod last sent each message, by message ID."""
 
-    def after_poll(self, poll: Poll, verdict: Verdict, first: Iterable[Message] = ()) -> Poll:
-        """Send the messages in `first`, and then the notifications that this poll gives rise to.
+    def after_poll(self, poll: Poll, verdict: Verdict, priority_messages: Iterable[Message] = ()) -> Poll:
+        """Send the messages in `priority_messages`, and then the notifications that this poll gives rise to.
 
         Return the poll with a run state that records which were delivered.
         """
         messages = news(poll, verdict, self._session.step, self._session.fence.lease_state.acts)
-        return self.tell(poll, (*first, *messages))
+        return self.tell(poll, (*priority_messages, *messages))
 
     def tell(self, poll: Poll, messages: Iterable[Message]) -> Poll:
         """Send those of the messages that have not been delivered, and return the poll with the deliveries noted."""
         for message in messages:
-            if self._not_before is not None and poll.now < self._not_before:
+            if self._paused_until is not None and poll.now < self._paused_until:
                 break
             poll = self._deliver(poll, message)
         return poll
@@ -96,11 +101,12 @@ class Notifier:
         A failed delivery is retried for up to DELIVERY_TIMEOUT, because a suspended run has no pod that could send it
         later.
         """
-        until = self._clock.now() + DELIVERY_TIMEOUT
+        deadline = self._clock.now() + DELIVERY_TIMEOUT
         while True:
-            self._not_before = self._last_error = None
+            self._paused_until = None
+            self._last_error = None
             poll = self.after_poll(poll, verdict)
-            if self._last_error is None or self._clock.now() >= until:
+            if self._last_error is None or self._clock.now() >= deadline:
                 return poll
             self._clock.wait(FINAL_RETRY_SECONDS)
             self._session.renew_and_store(poll)
@@ -114,36 +120,43 @@ class Notifier:
             self._deliver(poll, last_message(poll.parameters, result, poll.now))
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:
-        delivered = poll.run_state.told
-        if delivered.get(message.id):
-            self._refresh(poll.now, message)
+        """Send one message unless it is already confirmed, and return the poll with the attempt recorded."""
+        confirmed_by_id = poll.run_state.told
+        if confirmed_by_id.get(message.id):
+            self._refresh_alert(poll.now, message)
             return poll
+
         self._sent_at[message.id] = poll.now
-        poll = self._record_delivery(poll, message, arrived=False)
-        problem = self._receiver.send(replace(message, repeat=message.id in delivered))
-        if problem and problem != self._last_error:
-            self._journal.line(self._clock.now(), f"notification “{message.title}” was not sent: {problem}")
-        self._last_error = problem
-        if problem is None:
-            return self._record_delivery(poll, message, arrived=True)
-        self._not_before = poll.now + AGAIN_AFTER
+        poll = self._record_delivery(poll, message, is_confirmed=False)
+        was_attempted = message.id in confirmed_by_id
+        error = self._receiver.send(replace(message, repeat=was_attempted))
+        if error and error != self._last_error:
+            self._journal.line(self._clock.now(), f"notification “{message.title}” was not sent: {error}")
+        self._last_error = error
+
+        if error is None:
+            return self._record_delivery(poll, message, is_confirmed=True)
+        self._paused_until = poll.now + AGAIN_AFTER
         return poll
 
-    def _refresh(self, now: datetime, message: Message) -> None:
+    def _refresh_alert(self, now: datetime, message: Message) -> None:
         """Resend a still active alert to Alertmanager once a minute, without recording that in the Lease."""
-        last = self._sent_at.get(message.id)
-        if not _loses_messages(self._receiver) or (last is not None and now - last < AGAIN_AFTER):
+        if not _loses_messages(self._receiver):
             return
-        self._sent_at[message.id] = now
-        problem = self._receiver.send(message)
-        if problem:
-            self._not_before = now + AGAIN_AFTER
-            if problem != self._last_error:
-                self._journal.line(self._clock.now(), f"alert “{message.title}” was not refreshed: {problem}")
-        self._last_error = problem
+        last_sent_at = self._sent_at.get(message.id)
+        if last_sent_at is not None and now - last_sent_at < AGAIN_AFTER:
+            return
 
-    def _record_delivery(self, poll: Poll, message: Message, *, arrived: bool) -> Poll:
-        run_state = replace(poll.run_state, told={**poll.run_state.told, message.id: arrived})
+        self._sent_at[message.id] = now
+        error = self._receiver.send(message)
+        if error:
+            self._paused_until = now + AGAIN_AFTER
+            if error != self._last_error:
+                self._journal.line(self._clock.now(), f"alert “{message.title}” was not refreshed: {error}")
+        self._last_error = error
+
+    def _record_delivery(self, poll: Poll, message: Message, *, is_confirmed: bool) -> Poll:
+        run_state = replace(poll.run_state, told={**poll.run_state.told, message.id: is_confirmed})
         if self._session.fence.held:
             self._session.store(replace(self._session.fence.lease_state, progress=lasting_part(run_state)))
         return replace(poll, run_state=run_state)
@@ -160,19 +173,36 @@ def tell_end(
     If the delivery fails, return a warning for the run's status message. Otherwise return an empty string.
     """
     message = last_message(parameters, result, clock.now())
-    is_of_this_run = lease_state is not None and lease_state.progress_run == parameters.workflow_uid
-    delivered = lease_state.progress.told if lease_state and lease_state.progress and is_of_this_run else {}
-    arrived = delivered.get(message.id, False)
-    # Alertmanager loses an alert if it restarts before group_wait is over, and nothing runs after this to repeat it.
-    keep_sending = _loses_messages(receiver) and message.urgent
-    if (arrived and not keep_sending) or (result.exit is Exit.DONE and result.decision is not None):
+    had_nothing_to_do = result.exit is Exit.DONE and result.decision is not None
+    if had_nothing_to_do:
         return ""
-    repeat = message.id in delivered
+
+    confirmed_by_id = _stored_deliveries(lease_state, parameters)
+    was_attempted = message.id in confirmed_by_id
+    is_confirmed = confirmed_by_id.get(message.id, False)
+
+    # Alertmanager holds a new alert back for `group_wait`, and loses it if it restarts meanwhile. No later step could
+    # repeat the alert, so keep sending it until the deadline, even after it has been accepted.
+    keep_sending = _loses_messages(receiver) and message.urgent
+    if is_confirmed and not keep_sending:
+        return ""
+
     deadline = clock.now() + DELIVERY_TIMEOUT
     while True:
-        problem = receiver.send(replace(message, repeat=repeat and not arrived))
-        arrived = arrived or problem is None
-        repeat = True
-        if (arrived and not keep_sending) or clock.now() >= deadline:
-            return "" if arrived else f"notification not sent: {problem}"
+        error = receiver.send(replace(message, repeat=was_attempted and not is_confirmed))
+        was_attempted = True
+        is_confirmed = is_confirmed or error is None
+        if is_confirmed and not keep_sending:
+            return ""
+        if clock.now() >= deadline:
+            return "" if is_confirmed else f"notification not sent: {error}"
         clock.wait(FINAL_RETRY_SECONDS)
+
+
+def _stored_deliveries(lease_state: LeaseState | None, parameters: Parameters) -> Mapping[str, bool]:
+    """Return whether each message that this run's earlier steps attempted was confirmed, by message ID."""
+    if lease_state is None or lease_state.progress is None:
+        return {}
+    if lease_state.progress_run != parameters.workflow_uid:
+        return {}  # the state is that of another run
+    return lease_state.progress.told

@@ -20,6 +20,8 @@ from guards.runner.session import LeaseSession
 
 @dataclass
 class OwnWorkflow:
+    """A reader of the Workflow that this pod belongs to."""
+
     cluster: ManagementCluster
     session: LeaseSession
     is_unreadable: bool = False
@@ -30,11 +32,12 @@ class OwnWorkflow:
     def read_into(self, poll: Poll) -> Poll:
         """Return the poll with the Workflow's current state, or unchanged if that cannot be read."""
         try:
-            workflow = self._get()
-            display = self._display(workflow, poll)
+            workflow = self._fetch_workflow()
+            display = self._read_display(workflow, poll)
         except KubeError:
             self.is_unreadable = True
             return poll
+
         self.is_unreadable = False
         self.has_ended = bool(why_not_running(workflow, poll.parameters, str(self.session.step)))
         state = replace(
@@ -49,21 +52,21 @@ class OwnWorkflow:
 
     def require_running(self) -> None:
         """Raise Withheld unless Argo still runs this step. A pod can outlive its step."""
-        reason = why_not_running(self._get(), self.session.parameters, str(self.session.step))
+        reason = why_not_running(self._fetch_workflow(), self.session.parameters, str(self.session.step))
         if reason:
             raise Withheld(reason)
 
     def require_rolling(self) -> None:
-        """Raise Withheld unless this step may also take a further machine."""
-        reason = why_not_rolling(self._get(), self.session.parameters, str(self.session.step))
+        """Raise Withheld unless the step may start on another machine. A suspended or stopping run may not."""
+        reason = why_not_rolling(self._fetch_workflow(), self.session.parameters, str(self.session.step))
         if reason:
             raise Withheld(reason)
 
-    def _get(self) -> Object:
+    def _fetch_workflow(self) -> Object:
         parameters = self.session.parameters
         return self.cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
-    def _display(self, workflow: Object, poll: Poll) -> Display:
+    def _read_display(self, workflow: Object, poll: Poll) -> Display:
         """Return the state of the hooks as the Workflow's nodes show it, with the cause of any failure."""
         nodes = nodes_by_id(workflow)
         display = display_of(workflow, nodes)

@@ -7,7 +7,7 @@ a new permit is written only if all of this is true immediately beforehand:
 2. The Lease has what a restarted pod could not find out again: which machines may have the last copy of some data, and
    which Talos installations the run may reboot.
 3. The permit violates no safety invariant. This is a second check, independent of the rules that chose it.
-4. The poll on which the permit is based is at most FRESH old.
+4. The poll on which the permit is based is at most `FRESH` old.
 
 A `Gate` is the parsed RolloutPermit. A revoked permit stays in it for a grace period, because a removal that was
 already admitted can still take effect.
@@ -64,21 +64,21 @@ class PermitWriter:
 
         Raises Withheld, UnsafePermit, Lost if another run has the Lease, and KubeError.
         """
-        old = gate_of(poll.snapshot)
-        new = self._next_status(poll, permits, sets, awaiting_grant=awaiting_grant)
-        if is_stored(new):
+        old_gate = gate_of(poll.snapshot)
+        new_gate = self._next_status(poll, permits, sets, awaiting_grant=awaiting_grant)
+        if is_stored(new_gate):
             return
-        old_grants = _active_grants(old.permits)
-        new_grants = _active_grants(new.permits)
-        self._require_the_lease(old, new)
+        old_grants = _active_grants(old_gate.permits)
+        new_grants = _active_grants(new_gate.permits)
+        self._require_the_lease(old_gate, new_gate)
         for permit, _ in new_grants - old_grants:
-            self._require_safe(poll, new, permit)
-        new = self._with_revocation_times(new, old_grants - new_grants)
+            self._require_safe(poll, new_gate, permit)
+        new_gate = self._with_revocation_times(new_gate, old_grants - new_grants)
 
-        write_gate(self.cluster, new)  # a Conflict if anybody has written it since this poll read it
+        write_gate(self.cluster, new_gate)  # a Conflict if anybody has written it since this poll read it
 
         self.renewal.track(poll, permits)
-        self.log_replacements(poll, new.records)
+        self.log_replacements(poll, new_gate.records)
         for permit in permits:
             grant = (permit, permit.granted_at)
             if (grant in old_grants) != (grant in new_grants):
@@ -88,41 +88,45 @@ class PermitWriter:
         self, poll: Poll, permits: tuple[Permit, ...], sets: Mapping[str, str], *, awaiting_grant: bool
     ) -> Gate:
         """Return the RolloutPermit as it should be after this write."""
-        old = gate_of(poll.snapshot)
+        old_gate = gate_of(poll.snapshot)
         message = summary(poll, MESSAGE_LIMIT)
-        new = replace(old, permits=permits, current_sets=sets, run=run_name(poll.parameters), message=message)
+        new_gate = replace(old_gate, permits=permits, current_sets=sets, run=run_name(poll.parameters), message=message)
         sets_expire_at = self.renewal.tied_until(poll, permits, awaiting_grant=awaiting_grant)
         if not self.lease_has_last_copies(poll):
             # The record of an open replacement can be the only evidence that a machine has the last copy of some
             # data. Leave the records unchanged until the Lease lists that machine.
-            return replace(new, current_sets_expire_at=sets_expire_at)
+            return replace(new_gate, current_sets_expire_at=sets_expire_at)
+
         # A new permit and the record of its replacement are stored together, so `records` must see the new permits.
         # `!=` would miss a permit that is granted again, because it equals its revoked predecessor.
-        if permits is not old.permits:
-            poll = replace(poll, snapshot=replace(poll.snapshot, gate=new))
-        return replace(new, records=records(poll), current_sets_expire_at=sets_expire_at)
+        if permits is not old_gate.permits:
+            poll = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
+        return replace(new_gate, records=records(poll), current_sets_expire_at=sets_expire_at)
 
-    def _require_the_lease(self, old: Gate, new: Gate) -> None:
+    def _require_the_lease(self, old_gate: Gate, new_gate: Gate) -> None:
         """Raise Withheld if the write grants or renews a permit while another pod of this run is writing the Lease."""
-        old_grants = _active_grants(old.permits)
-        new_grants = _active_grants(new.permits)
+        old_grants = _active_grants(old_gate.permits)
+        new_grants = _active_grants(new_gate.permits)
         # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
-        only_revokes_its_own = new_grants < old_grants and old.run == new.run
+        only_revokes_its_own = new_grants < old_grants and old_gate.run == new_gate.run
         is_only_writer = only_revokes_its_own or self.session.fence.confirm()
-        grants = bool(new_grants - old_grants)
-        renews = bool({permit.expires_at for permit in new.permits} - {permit.expires_at for permit in old.permits})
-        if (grants or renews) and not is_only_writer:
+
+        adds_permit = bool(new_grants - old_grants)
+        old_expiries = {permit.expires_at for permit in old_gate.permits}
+        extends_permit = any(permit.expires_at not in old_expiries for permit in new_gate.permits)
+        if (adds_permit or extends_permit) and not is_only_writer:
             raise Withheld("another process of this run has just written the Lease")
 
-    def _require_safe(self, poll: Poll, new: Gate, permit: Permit) -> None:
+    def _require_safe(self, poll: Poll, new_gate: Gate, permit: Permit) -> None:
         """Raise Withheld if a new permit must wait, or UnsafePermit if it violates an invariant."""
         if not self.lease_has_last_copies(poll):
             raise Withheld("the Lease does not record yet which machines may hold a last copy")
         if not self._lease_has_installations(poll):
             raise Withheld("the Lease does not record yet which installation the run may reboot")
-        violated = violations(poll.snapshot, poll.parameters, new, permit)
-        if violated:
-            causes = "; ".join(f"{violation.invariant}: {violation.text}" for violation in violated)
+
+        violated_invariants = violations(poll.snapshot, poll.parameters, new_gate, permit)
+        if violated_invariants:
+            causes = "; ".join(f"{violation.invariant}: {violation.text}" for violation in violated_invariants)
             raise UnsafePermit(f"the permit for {permit} was withheld, because it violates an invariant ({causes})")
         if self.clock.now() - poll.now > FRESH:
             raise Withheld("the API server answers too slowly for current lists")
@@ -150,7 +154,7 @@ class PermitWriter:
         return all(host.installation in stored for host in poll.run_state.freed_hosts.values() if host.installation)
 
     def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
-        event = PermitChanged(poll.now, granted, permit.kind, permit.name, permit.floor)
+        event = PermitChanged(at=poll.now, granted=granted, kind=permit.kind, name=permit.name, floor=permit.floor)
         self.journal.line(poll.now, event.finding, event)
 
     def log_replacements(self, poll: Poll, after: Records) -> None:

@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 @dataclass
 class Poller:
-    """A poller that retries through management API outages, and raises OutageTooLong after OUTAGE_LIMIT."""
+    """Reads snapshots. It retries during an API outage, and raises OutageTooLong if that lasts too long."""
 
     observer: Observer
     clock: Clock
@@ -44,10 +44,12 @@ class Poller:
     """
     heartbeats: Callable[[], Heartbeats | None] = lambda: None
     boot: Callable[[], Boot | None] = lambda: None
+    """Returns the boot ID and time of this pod's host, with which jumps of the clock are detected."""
     workloads: WorkloadSource | None = None
-    _changed: frozenset[Kind] = field(default_factory=frozenset)
+    _changed_kinds: frozenset[Kind] = field(default_factory=frozenset)
+    """The kinds that a watch has reported as changed since the last poll."""
     _unreachable_since: datetime | None = None
-    _errors: set[Exit] = field(default_factory=set)
+    _outage_exit_codes: set[Exit] = field(default_factory=set)
     """Exit codes of the errors seen during the current outage."""
 
     def poll(self, *, whole: bool = False, also: frozenset[Kind] = frozenset()) -> Snapshot:
@@ -55,9 +57,9 @@ class Poller:
 
         With `whole`, list all Kubernetes kinds again, not only `also` and those that a watch reported as changed.
         """
-        self._changed |= also
-        snapshot = self.reachable(self.relist if whole else lambda: self._read(self._changed))
-        self._changed = frozenset()
+        self._changed_kinds |= also
+        snapshot = self.reachable(self.relist if whole else lambda: self._read(self._changed_kinds))
+        self._changed_kinds = frozenset()
         return snapshot
 
     def reachable(self, ask: Callable[[], T]) -> T:
@@ -70,10 +72,10 @@ class Poller:
                 is_outage_handled = is_outage_handled or self.on_outage()
                 self._note_failure(error)
                 self._sleep(self.observer.pace.owed())
-                self._changed |= self.clock.wait(RETRY_AFTER.total_seconds())
+                self._changed_kinds |= self.clock.wait(RETRY_AFTER.total_seconds())
             else:
                 self._unreachable_since = None
-                self._errors.clear()
+                self._outage_exit_codes.clear()
                 return answer
 
     def wait(self, period: timedelta) -> bool:
@@ -84,8 +86,8 @@ class Poller:
         self._sleep(throttle)
         if throttle == seconds:
             return False
-        self._changed = self._changed or self.clock.wait(seconds - throttle)
-        return bool(self._changed)
+        self._changed_kinds = self._changed_kinds or self.clock.wait(seconds - throttle)
+        return bool(self._changed_kinds)
 
     def _sleep(self, seconds: float) -> None:
         """Sleep for `seconds` without waking early.
@@ -93,8 +95,8 @@ class Poller:
         Record which Kubernetes kinds change meanwhile, so that the next poll rereads them.
         """
         until = self.clock.now() + timedelta(seconds=seconds)
-        while (left := until - self.clock.now()) >= SHORTEST_WAIT:
-            self._changed |= self.clock.wait(left.total_seconds())
+        while (time_left := until - self.clock.now()) >= SHORTEST_WAIT:
+            self._changed_kinds |= self.clock.wait(time_left.total_seconds())
 
     def relist(self) -> Snapshot:
         """Relist all kinds and return the snapshot. Raises KubeError without retrying."""
@@ -120,30 +122,32 @@ class Poller:
     def _read_with_preconditions(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:
         """Read the cluster and probe its preconditions. After slow probes, read it again for current lists."""
         snapshot = self.observer.poll(kinds)
-        began = self.clock.now()
+        began_at = self.clock.now()
         snapshot = prober.with_results(snapshot, fresh=fresh)
-        took = self.clock.now() - began
+        probe_time = self.clock.now() - began_at
         if snapshot.probed.at != snapshot.taken_at:
             return snapshot  # cached results must keep their age, even if this pod has stalled meanwhile
-        prober.is_slow = took > SLOW
-        if took <= SLOW:
+
+        prober.is_slow = probe_time > SLOW
+        if probe_time <= SLOW:
             return snapshot
-        if took > LONGEST:
-            return snapshot  # its age withholds any permit
-        later = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
+        if probe_time > LONGEST:
+            return snapshot  # the results are too old, and the snapshot's age keeps a permit from being granted
+
+        fresh_snapshot = self.observer.poll(self.observer.kinds if snapshot.whole else kinds)
         # The first snapshot is discarded. If a successor was Ready in it or shortly afterwards, it may have received
         # data without any rule noticing. So a change of readiness is reported as a gap in the run's observations.
-        has_gap = snapshot.after_failure or _node_transitions(later) != _node_transitions(snapshot)
-        return prober.carried_over(snapshot, replace(later, after_failure=has_gap))
+        has_gap = snapshot.after_failure or _node_transitions(fresh_snapshot) != _node_transitions(snapshot)
+        return prober.carried_over(snapshot, replace(fresh_snapshot, after_failure=has_gap))
 
     def _note_failure(self, error: KubeError) -> None:
-        """Log the failed read, and raise OutageTooLong once the outage has lasted for OUTAGE_LIMIT."""
+        """Log the failed read, and raise OutageTooLong once the outage has reached its limit."""
         now = self.clock.now()
         self._unreachable_since = self._unreachable_since or now
-        self._errors.add(error.exit)
+        self._outage_exit_codes.add(error.exit)
         self.journal.say(now, f"poll failed: {error}; retrying for up to {format_duration(OUTAGE_LIMIT)}")
         if now - self._unreachable_since >= OUTAGE_LIMIT:
-            end = error.exit if self._errors == {error.exit} else Exit.UNREACHABLE
+            end = error.exit if self._outage_exit_codes == {error.exit} else Exit.UNREACHABLE
             raise OutageTooLong(f"no successful poll for {format_duration(OUTAGE_LIMIT)}: {error}", end) from error
 
 
@@ -152,7 +156,7 @@ def _node_transitions(snapshot: Snapshot) -> dict[str, datetime | None]:
 
 
 class OutageTooLong(KubeError):
-    """Raised when reading the management cluster has kept failing for OUTAGE_LIMIT.
+    """Raised when reading the management cluster has kept failing for `OUTAGE_LIMIT`.
 
     Retrying the step helps if the API was unreachable, but not if an object was malformed.
     """

@@ -30,6 +30,13 @@ URGENT_ALERT_LIFETIME = timedelta(days=1)
 ALERT_LIFETIME = timedelta(hours=1)
 """How long an alert fires in Alertmanager. Nothing resolves an alert explicitly."""
 
+_NTFY_PRIORITY_LOW = 2
+_NTFY_PRIORITY_DEFAULT = 3
+_NTFY_PRIORITY_MAX = 5
+_DISCORD_TITLE_LIMIT = 256
+_RED = 0xD73A49
+_GREEN = 0x2DA44E
+
 
 @dataclass(frozen=True, slots=True)
 class Request:
@@ -45,9 +52,13 @@ def request(receiver: Notify, url: str, key: str, message: Message) -> Request:
 
     `url` may contain a username and password. `key` signs the request, unless it is empty.
     """
-    plain = ping_request(url)
-    formatted = FORMS[receiver](plain.url, message)
-    headers = {"Content-Type": "application/json", **_signature_headers(key, formatted.body, message), **plain.headers}
+    base_request = ping_request(url)
+    formatted = FORMS[receiver](base_request.url, message)
+    headers = {
+        "Content-Type": "application/json",
+        **_signature_headers(key, formatted.body, message),
+        **base_request.headers,
+    }
     return Request(formatted.url, formatted.body, headers)
 
 
@@ -56,11 +67,11 @@ def ping_request(url: str) -> Request:
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ValueError("is not a URL like https://…")
-    bare, login = split_login(url)
-    return Request(bare, b"", {"Authorization": login} if login else {})
+    url_without_login, login = split_login(url)
+    return Request(url_without_login, b"", {"Authorization": login} if login else {})
 
 
-def _ntfy(url: str, message: Message) -> Request:
+def _ntfy_request(url: str, message: Message) -> Request:
     """Build an ntfy request. JSON is posted to the server's root, with the topic in the body."""
     parts = urlsplit(url)
     body = {
@@ -69,6 +80,7 @@ def _ntfy(url: str, message: Message) -> Request:
         "message": "",
         "priority": _ntfy_priority(message),
     }
+    # Shorten the text until the request also fits after JSON escaping.
     for limit in range(NTFY_LIMIT, 0, -64):
         body["message"] = _format_text(message, limit)
         if len(json.dumps(body)) <= NTFY_JSON_LIMIT:
@@ -78,11 +90,11 @@ def _ntfy(url: str, message: Message) -> Request:
 
 def _ntfy_priority(message: Message) -> int:
     if message.urgent:
-        return 5
-    return 2 if message.event is Event.HELD else 3
+        return _NTFY_PRIORITY_MAX
+    return _NTFY_PRIORITY_LOW if message.event is Event.HELD else _NTFY_PRIORITY_DEFAULT
 
 
-def _slack(url: str, message: Message) -> Request:
+def _slack_request(url: str, message: Message) -> Request:
     """Build a Slack request. `&`, `<` and `>` are escaped, and backticks, which cannot be, are replaced.
 
     See https://docs.slack.dev/messaging/formatting-message-text.
@@ -91,31 +103,32 @@ def _slack(url: str, message: Message) -> Request:
     def escaped(text: str) -> str:
         return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
 
-    text = _format_text(message, plain=escaped, code=lambda command: f"```{escaped(command)}```")
+    text = _format_text(message, escape=escaped, format_command=lambda command: f"```{escaped(command)}```")
     return Request(url, {"text": f"*{escaped(_title(message))}*\n{text}"})
 
 
-def _discord(url: str, message: Message) -> Request:
+def _discord_request(url: str, message: Message) -> Request:
     """Build a Discord request, with Markdown escaped and mentions disabled."""
-    plain = partial(re.sub, r"([\\*_~`|<>\[\]#])", r"\\\1")
+    escape = partial(re.sub, r"([\\*_~`|<>\[\]#])", r"\\\1")
     embed = {
-        "title": _title(message)[:256],
-        "description": _format_text(message, DISCORD_LIMIT, plain, lambda command: f"```sh\n{command}\n```"),
-        "color": 0xD73A49 if message.urgent else 0x2DA44E,
+        "title": _title(message)[:_DISCORD_TITLE_LIMIT],
+        "description": _format_text(message, DISCORD_LIMIT, escape, lambda command: f"```sh\n{command}\n```"),
+        "color": _RED if message.urgent else _GREEN,
     }
     parts = urlsplit(url)
+    # Without `wait=true`, Discord answers with 2xx even if it drops the message.
     query = [argument for argument in parts.query.split("&") if argument and argument.partition("=")[0] != "wait"]
-    url = urlunsplit(parts._replace(query="&".join([*query, "wait=true"])))  # else a dropped message also gets a 2xx
+    url = urlunsplit(parts._replace(query="&".join([*query, "wait=true"])))
     return Request(url, {"embeds": [embed], "allowed_mentions": {"parse": []}})
 
 
-def _webhook(url: str, message: Message) -> Request:
+def _webhook_request(url: str, message: Message) -> Request:
     """Build a generic webhook request with all fields of the message, as described in docs/alerts.md."""
     body = {name: value for name, value in asdict(message).items() if name not in ("cause", "advice")}
     return Request(url, {**body, "at": message.at.isoformat(), "remedies": list(map(as_json, message.remedies))})
 
 
-def _alertmanager(url: str, message: Message) -> Request:
+def _alertmanager_request(url: str, message: Message) -> Request:
     """Build an Alertmanager API v2 request. Equal labels identify one alert, so a repeated message is deduplicated."""
     namespace, _, cluster = message.cluster.partition("/")
     lifetime = URGENT_ALERT_LIFETIME if message.urgent else ALERT_LIFETIME
@@ -141,11 +154,11 @@ def _severity(message: Message) -> str:
 
 
 FORMS: dict[Notify, Callable[[str, Message], Request]] = {
-    Notify.NTFY: _ntfy,
-    Notify.SLACK: _slack,
-    Notify.DISCORD: _discord,
-    Notify.WEBHOOK: _webhook,
-    Notify.ALERTMANAGER: _alertmanager,
+    Notify.NTFY: _ntfy_request,
+    Notify.SLACK: _slack_request,
+    Notify.DISCORD: _discord_request,
+    Notify.WEBHOOK: _webhook_request,
+    Notify.ALERTMANAGER: _alertmanager_request,
 }
 
 
@@ -154,23 +167,30 @@ def _title(message: Message) -> str:
 
 
 def _format_text(
-    message: Message, limit: int = 1 << 20, plain: Callable[[str], str] = str, code: Callable[[str], str] = str
+    message: Message,
+    limit: int = 1 << 20,
+    escape: Callable[[str], str] = str,
+    format_command: Callable[[str], str] = str,
 ) -> str:
     """Return the cause, then a line for each instruction and each command, in at most `limit` bytes.
 
     The cause is shortened first. If that is not enough, the most destructive remedies are left out whole.
 
-    `plain` escapes ordinary text for the receiver, and `code` formats a command.
+    `escape` escapes ordinary text for the receiver, and `format_command` formats a command.
     """
-    cause = plain(message.cause or message.text)
+    cause = escape(message.cause or message.text)
+    reserved_for_cause = min(len(cause.encode()), limit // 8)
+
     advice = ""
     for introduction, remedy in sentences.introduced(message.advice):
         lines = ""
         for index, (text, commands) in enumerate(sentences.instructions(remedy)):
-            instruction = text if index else introduction + text
-            lines += f"\n{plain(instruction[0].upper() + instruction[1:])}{':' if commands else '.'}"
-            lines += "".join(f"\n{code(command)}" for command in commands)
-        if len((advice + lines).encode()) > limit - min(len(cause.encode()), limit // 8):
+            instruction = introduction + text if index == 0 else text
+            capitalized = instruction[0].upper() + instruction[1:]
+            punctuation = ":" if commands else "."
+            lines += f"\n{escape(capitalized)}{punctuation}"
+            lines += "".join(f"\n{format_command(command)}" for command in commands)
+        if len((advice + lines).encode()) > limit - reserved_for_cause:
             break
         advice += lines
     return cut(cause, max(3, limit - len(advice.encode()))) + advice
@@ -185,12 +205,12 @@ def _signature_headers(key: str, body: Any, message: Message) -> dict[str, str]:
         return {}
     timestamp = str(int(message.at.timestamp()))
     content = f"{message.id}.{timestamp}.{json.dumps(body)}".encode()
-    digests = (hmac.digest(secret, content, hashlib.sha256) for secret in _secrets(key))
+    digests = (hmac.digest(secret, content, hashlib.sha256) for secret in _signing_secrets(key))
     signatures = " ".join(f"v1,{base64.b64encode(digest).decode()}" for digest in digests)
     return {"webhook-id": message.id, "webhook-timestamp": timestamp, "webhook-signature": signatures}
 
 
-def _secrets(key: str) -> list[bytes]:
+def _signing_secrets(key: str) -> list[bytes]:
     """Return the secrets with which to sign a webhook request, derived from the user's signing key.
 
     A key without the `whsec_` prefix may give two secrets, because receivers read it in two ways. The Standard Webhooks

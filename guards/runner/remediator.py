@@ -74,22 +74,24 @@ class Remediator:
 
         The verdict reports the action or the reasons against it, and fails the run if no action is left.
         """
-        if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
-            return self._report_disabled(poll, verdict, why_not)
+        if reason := credential_problem(self.talos, self.clock.now(), self.parameters):
+            return self._report_disabled(poll, verdict, reason)
         if verdict.exit is Exit.TIMED_OUT and self._objections:
             return poll, verdict.adding(*self._objections)
-        watched = suspects(poll.snapshot, self.step)
-        if verdict.exit is not None or not (watched or open_act(self.session.fence.lease_state)):
+        suspect_machines = suspects(poll.snapshot, self.step)
+        if verdict.exit is not None or not (suspect_machines or open_act(self.session.fence.lease_state)):
             self._objections = ()
             return poll, verdict
+
         answers = self._query_machines(poll)
-        poll = replace(poll, run_state=note_answers(poll.run_state, answers, watched, poll.now))
+        poll = replace(poll, run_state=note_answers(poll.run_state, answers, suspect_machines, poll.now))
         self._update_pending_action(poll, answers)
         advice = advise(poll, self.session.fence.lease_state, self.step, answers)
         findings = advice.findings
         if advice.order is not None:
             poll, finding = self._attempt(advice.order, poll)
             findings = (finding,)
+
         self._objections = findings
         if advice.exhausted:
             return poll, verdict.failing(Exit.REFUSED, replace(findings[0], subject=str(self.step)), *findings[1:])
@@ -102,12 +104,12 @@ class Remediator:
         """
         self._answers = None
         self._objections = ()
-        unasked = Round(poll.now, {}, {})
-        poll = replace(poll, run_state=note_answers(poll.run_state, unasked, (), poll.now))
+        no_answers = Round(poll.now, {}, {})
+        poll = replace(poll, run_state=note_answers(poll.run_state, no_answers, (), poll.now))
         finding = Finding("credential", f"remediation is disabled: {why}")
         if verdict.exit is not None:
             return poll, verdict.adding(finding)
-        self._update_pending_action(poll, unasked)
+        self._update_pending_action(poll, no_answers)
         return poll, replace(verdict, findings=(*verdict.findings, finding))
 
     def _query_machines(self, poll: Poll) -> Round:
@@ -128,44 +130,48 @@ class Remediator:
         if state is not act.state and self.session.store(settled(lease_state, act, state)):
             self.journal.line(poll.now, Finding("act", str(replace(act, state=state))))
 
-    # -- acting
-
     def _attempt(self, order: Order, poll: Poll) -> tuple[Poll, Finding]:
         """Attempt one reboot or delete, and return a finding with its result or with the reason why it was not sent.
 
         If an error occurs before the request is sent, nothing is changed.
         """
         try:
-            with self._channel(order) as channel:
+            with self._open_channel(order) as channel:
                 snapshot, answers = self._fresh_evidence(poll)
                 order, snapshot = self._confirm_order(order, poll.run_state, snapshot, answers)
-                latest = replace(poll, snapshot=snapshot)
+                fresh_poll = replace(poll, snapshot=snapshot)
                 pool = next(pool for pool in snapshot.pools_of(order.machine.scope) if pool.name == order.machine.pool)
+
                 self._require_authority(order, pool)
-                act = self._record_intent(order, latest, pool)
-                self._last_check(order, act, latest, answers)
+                act = self._record_intent(order, fresh_poll, pool)
+                self._last_check(order, act, fresh_poll, answers)
                 state = self._send(order, act, channel)
         except Forbidden:
             raise  # a revoked permission ends the run
         except (Withheld, KubeError, Lost, TalosError) as error:
             return poll, Finding("R-withheld", f"Machine {order.machine.name} is stuck, remediation deferred: {error}")
+
         run_state = acted(poll.run_state, order.machine.scope, self.clock.now(), f"our {act.action} of {act.machine}")
-        self.session.store(settled(self.session.lease_state(replace(latest, run_state=run_state)), act, state))
-        announce(self.cluster, self.clock, self.parameters, latest.snapshot, replace(act, state=state))
-        return replace(poll, run_state=run_state), Finding("act", f"{replace(act, state=state)}: {order.why}")
+        lease_state = self.session.lease_state(replace(fresh_poll, run_state=run_state))
+        self.session.store(settled(lease_state, act, state))
+
+        updated_act = replace(act, state=state)
+        announce(self.cluster, self.clock, self.parameters, fresh_poll.snapshot, updated_act)
+        return replace(poll, run_state=run_state), Finding("act", f"{updated_act}: {order.why}")
 
     @contextmanager
-    def _channel(self, order: Order) -> Iterator[Channel | None]:
+    def _open_channel(self, order: Order) -> Iterator[Channel | None]:
         """Yield a Talos connection to the machine if the action is a reboot, or else None.
 
         Call this before the final safety checks. Connecting to a stuck machine is slow, and connecting after the checks
         would leave their results outdated.
         """
-        if why_not := credential_problem(self.talos, self.clock.now(), self.parameters):
-            raise Withheld(why_not)
+        if reason := credential_problem(self.talos, self.clock.now(), self.parameters):
+            raise Withheld(reason)
         if order.rung.action is not Action.REBOOT:
             yield None
             return
+
         answer = self._answers.machines.get(order.machine.uid) if self._answers else None
         if not isinstance(answer, Answer):
             raise Withheld("it has just stopped answering")
@@ -195,6 +201,7 @@ class Remediator:
         poll = advance(run_state, snapshot, self.parameters)
         poll = replace(poll, run_state=note_answers(poll.run_state, answers, (order.machine,), poll.now))
         advice = advise(poll, self.session.fence.lease_state, self.step, answers)
+
         current = advice.order
         if current is None or (current.machine.uid, current.rung.action) != (order.machine.uid, order.rung.action):
             raise Withheld(_join_findings(advice.findings) or "it has just made progress")
@@ -212,8 +219,8 @@ class Remediator:
         if self.session.why_not or not self.session.fence.confirm():
             raise Withheld(self.session.why_not or "the Lease has just been written by another process of this run")
         workflow = self.cluster.get(WORKFLOW, self.parameters.workflow_namespace, self.parameters.workflow_name)
-        if why_not := why_not_rolling(workflow, self.parameters, str(self.step)):
-            raise Withheld(why_not)
+        if reason := why_not_rolling(workflow, self.parameters, str(self.step)):
+            raise Withheld(reason)
         if changed := why_not_now(self.cluster, self.parameters, order.machine, pool):
             raise Withheld(changed)
 

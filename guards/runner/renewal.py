@@ -1,6 +1,6 @@
 """Schedule the renewal of permits, so that they expire only if the run stops confirming them.
 
-A permit expires after LIFETIME, so that a run which dies does not leave the gate open. A live run extends the permit
+A permit expires after `LIFETIME`, so that a run which dies does not leave the gate open. A live run extends the permit
 shortly before then, after it has listed the MachineSets and MachineDeployments again.
 
 The RolloutPermit's `currentSets` *ties* a MachineDeployment to its up-to-date MachineSet: the admission policy keeps it
@@ -40,7 +40,7 @@ class Renewal:
     _relisted: bool = False
 
     @property
-    def _now(self) -> datetime:
+    def _server_now(self) -> datetime:
         return self.clock.now() + self.clock.server_ahead()
 
     def track(self, poll: Poll, permits: Iterable[Permit]) -> None:
@@ -56,7 +56,7 @@ class Renewal:
         """Return how soon the next poll is needed, to renew a permit or to revoke an expired one."""
         if self._earliest_expiry is None:
             return timedelta.max
-        return max(self._earliest_expiry - self._now - DUE, timedelta(0)) + AGAIN
+        return max(self._earliest_expiry - self._server_now - DUE, timedelta(0)) + AGAIN
 
     def to_relist(self) -> frozenset[Kind]:
         """Return the kinds that the next poll must list again for a renewal. Other polls trust their watches."""
@@ -65,42 +65,46 @@ class Renewal:
 
     @property
     def _is_due(self) -> bool:
-        return self._earliest_expiry is not None and self._earliest_expiry - self._now <= DUE
+        return self._earliest_expiry is not None and self._earliest_expiry - self._server_now <= DUE
 
     def permits(self, poll: Poll, *, confirmed: bool) -> tuple[Permit, ...]:
         """Return the RolloutPermit's permits with their expiries up to date: the same tuple if none changes.
 
         `confirmed` tells whether the run may still grant them.
         """
-        before = gate_of(poll.snapshot).permits
+        stored_permits = gate_of(poll.snapshot).permits
         if not (self.is_enforced and outstanding(poll.snapshot)):
-            return before
-        fresh = poll.snapshot.whole or self._relisted
-        after = renewed(poll, self._now, extend=confirmed and fresh and self._is_due)
-        is_unchanged = [permit.expires_at for permit in after] == [permit.expires_at for permit in before]
-        return before if is_unchanged else after
+            return stored_permits
+
+        has_fresh_lists = poll.snapshot.whole or self._relisted
+        updated_permits = renewed(poll, self._server_now, extend=confirmed and has_fresh_lists and self._is_due)
+        is_unchanged = [permit.expires_at for permit in updated_permits] == [
+            permit.expires_at for permit in stored_permits
+        ]
+        return stored_permits if is_unchanged else updated_permits
 
     def is_tied(self, poll: Poll, sets: Mapping[str, str]) -> bool:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""
         gate = gate_of(poll.snapshot)
-        until = gate.current_sets_expire_at
-        lasts = not sets or until is None or until - poll.snapshot.server_time > FRESH + GRACE
-        return sets == gate.current_sets and lasts
+        expires_at = gate.current_sets_expire_at
+        lasts_long_enough = not sets or expires_at is None or expires_at - poll.snapshot.server_time > FRESH + GRACE
+        return sets == gate.current_sets and lasts_long_enough
 
     def tied_until(self, poll: Poll, permits: Iterable[Permit], *, awaiting_grant: bool) -> datetime | None:
         """Return the expiry of `currentSets`.
 
-        The tie outlasts each permit by GRACE, because a renewal that was admitted in time can take effect that late.
+        The tie outlasts each permit by `GRACE`, because a renewal that was admitted in time can take effect that late.
 
         `awaiting_grant` says that the permit for which the tie is made has not been written yet.
         """
         if not self.is_enforced:
             return None
         if awaiting_grant:
-            return self._now + BEFORE_GRANT
-        latest = poll.snapshot.server_time + LIFETIME
-        until = min(gate_of(poll.snapshot).current_sets_expire_at or latest, latest)
+            return self._server_now + BEFORE_GRANT
+
+        latest_expiry = poll.snapshot.server_time + LIFETIME
+        expires_at = min(gate_of(poll.snapshot).current_sets_expire_at or latest_expiry, latest_expiry)
         for permit in permits:
             if permit.revoked_at is None and permit.expires_at is not None:
-                until = max(until, permit.expires_at + GRACE)
-        return until
+                expires_at = max(expires_at, permit.expires_at + GRACE)
+        return expires_at

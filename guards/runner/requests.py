@@ -25,7 +25,7 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, Parameters
 
 
-def admit(cluster: ManagementCluster, poll: Poll, last: LastRun | None) -> Result | None:
+def admit(cluster: ManagementCluster, poll: Poll, last_run: LastRun | None) -> Result | None:
     """Record the run's request and return None, or return the result of a run that nobody has asked for."""
     parameters = poll.parameters
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
@@ -35,38 +35,45 @@ def admit(cluster: ManagementCluster, poll: Poll, last: LastRun | None) -> Resul
         # The run was admitted earlier, and is back from a wait. If the Lease was deleted meanwhile, writing a new
         # record would hide the deletion.
         return None
-    run = submission_of(workflow, parameters.tcp_generation)
+
+    submission = submission_of(workflow, parameters.tcp_generation)
     result = None
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
-        record = with_missed_ending(cluster, parameters, record, last)
-        result = declined(poll, record, run, last)
-        return after_declining(poll, record, run) if result else after_admitting(poll, record, run)
+        record = with_missed_ending(cluster, parameters, record, last_run)
+        result = declined(poll, record, submission, last_run)
+        return after_declining(poll, record, submission) if result else after_admitting(poll, record, submission)
 
     change_record(cluster, parameters, decide)
     return result
 
 
 def with_missed_ending(
-    cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last: LastRun | None
+    cluster: ManagementCluster, parameters: Parameters, record: RequestRecord, last_run: LastRun | None
 ) -> RequestRecord:
     """Add the ending of a run that had no `report` step. Terminate, Delete and the size limit skip that step."""
     if record.request is None or record.ending is not None:
         return record
-    run = record.request.submission
-    last_seen_at = last.at if last and last.run == run.uid else record.request.began_at
+
+    submission = record.request.submission
+    last_seen_at = last_run.at if last_run and last_run.run == submission.uid else record.request.began_at
     try:
-        workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, run.name)
+        workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, submission.name)
     except NotFound:
         workflow = {}
-    if text(workflow, "metadata", "uid") != run.uid:
-        return with_ending(record, run.uid, Ending.STOPPED, last_seen_at)  # nothing shows that it was an accident
+
+    # The run's Workflow is gone. Treat that as a deliberate stop, since nothing shows that it was an accident.
+    if text(workflow, "metadata", "uid") != submission.uid:
+        return with_ending(record, submission.uid, Ending.STOPPED, last_seen_at)
     if not _has_ended(workflow):
         return record
+
     ended_at = instant(workflow, "status", "finishedAt") or last_seen_at
-    result = judge(workflow, parameters.model_copy(update={"workflow_name": run.name, "workflow_uid": run.uid}))
-    return with_ending(record, run.uid, ending_of(workflow, result, last, ended_at), ended_at)
+    result = judge(
+        workflow, parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
+    )
+    return with_ending(record, submission.uid, ending_of(workflow, result, last_run, ended_at), ended_at)
 
 
 def _has_ended(workflow: Object) -> bool:
@@ -74,22 +81,23 @@ def _has_ended(workflow: Object) -> bool:
 
 
 def record_ending(
-    cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result, last: LastRun | None
+    cluster: ManagementCluster, clock: Clock, parameters: Parameters, result: Result, last_run: LastRun | None
 ) -> str:
     """Record why this run has ended. Return a note for its status message if that failed."""
     now = _server_time(clock)
 
-    def ended(record: RequestRecord) -> RequestRecord:
+    def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+        # This run was created after the recorded stop, and has been stopped too. Record a new stop that covers it.
         if text(workflow, "spec", "shutdown") and record.stopped_at and created(workflow) > record.stopped_at:
-            return with_stop(record, now)  # the recorded stop is an earlier one, and does not cover this run's commit
-        return with_ending(record, parameters.workflow_uid, ending_of(workflow, result, last, now), now)
+            return with_stop(record, now)
+        return with_ending(record, parameters.workflow_uid, ending_of(workflow, result, last_run, now), now)
 
-    return _try_change(cluster, parameters, ended)
+    return _try_change(cluster, parameters, add_ending)
 
 
 def record_announcement(cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
-    """Record that the receiver has the run's failure. If that fails, the backstop only repeats it early."""
+    """Record that the run's failure was notified. If this write fails, the backstop merely reminds too early."""
     _try_change(cluster, parameters, lambda record: with_notification(record, ENDED, _server_time(clock)))
 
 

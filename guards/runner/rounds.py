@@ -61,24 +61,24 @@ class Observation:
 
 def run_round(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
     """Follow the round `parameters.round` from `parameters.stage` on or, without a stage, wait for the next round."""
-    polls = _polls(cluster, clock, journal, parameters)
+    observations = _poll_lease(cluster, clock, journal, parameters)
     try:
         if parameters.stage:
-            result = _follow_round(polls, clock, journal, parameters)
+            result = _follow_round(observations, clock, journal, parameters)
         else:
-            result = _wait_for_next_round(polls, shown(_read_nodes(cluster, parameters)), journal, parameters)
+            result = _wait_for_next_round(observations, shown(_read_nodes(cluster, parameters)), journal, parameters)
     except KubeError as error:
         result = Result(error.exit, str(error))
     return journal.end(clock.now(), result)
 
 
 def _wait_for_next_round(
-    polls: Iterator[Observation], last: int, journal: Journal, parameters: RoundParameters
+    observations: Iterator[Observation], last_number: int, journal: Journal, parameters: RoundParameters
 ) -> Result:
-    """Wait until a round after the number `last` begins, then write its details as Argo output parameters."""
-    for observation in polls:
+    """Wait until a round after the number `last_number` begins, then write its details as Argo output parameters."""
+    for observation in observations:
         for round_ in observation.rounds:
-            if round_.number > last and not _is_dropped(round_, observation):
+            if round_.number > last_number and not _is_dropped(round_, observation):
                 _write_outputs(round_, journal, parameters)
                 return Result(Exit.DONE, f"{round_.machine} is next")
         if observation.step_phase:
@@ -91,16 +91,17 @@ def _wait_for_next_round(
 
 
 def _write_outputs(round_: Round, journal: Journal, parameters: RoundParameters) -> None:
+    """Write the output parameters from which Argo starts the round."""
     values = {
         MACHINE: display_name(round_.machine),
         NUMBER: str(round_.number),
         POOL: round_.pool,
         STAGES: " ".join(round_.stages),
-        **_calls(round_),
+        **_call_outputs(round_),
     }
     if parameters.chained:
         journal.outputs({ROUND: SEPARATOR.join(values.get(name, "") for name in FIELDS)})
-    else:  # the template of an earlier release has a loop, which this lengthens
+    else:  # the template of an earlier release has a loop, and this output adds an iteration to it
         journal.outputs({ROUND: f"{parameters.sequence} {parameters.round + 1}"})
     if not parameters.stage:
         journal.outputs(values)
@@ -111,21 +112,24 @@ def _is_dropped(announced: Round, observation: Observation) -> bool:
     return bool(announced.abandoned or observation.step_phase) and announced.stage.rank <= Stage.PREPARE.rank
 
 
-def _follow_round(polls: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters) -> Result:
+def _follow_round(
+    observations: Iterator[Observation], clock: Clock, journal: Journal, parameters: RoundParameters
+) -> Result:
     """Wait until the round has left this pod's stage. Fail if it is abandoned, or if the supervising step ends."""
     reason = f"the step {parameters.scope} has ended"
-    for observation in polls:
+    for observation in observations:
         current = next((round_ for round_ in observation.rounds if round_.number == parameters.round), None)
         if current and current.abandoned:
             reason = current.abandoned
             break
         if current and current.finished and parameters.chained:
             journal.say(clock.now(), f"{current.machine}: complete; waiting for the next machine")
-            following = _wait_for_next_round(chain([observation], polls), current.number, journal, parameters)
-            return Result(Exit.DONE, f"{current.machine}: complete; {following.sentence}")
+            next_result = _wait_for_next_round(chain([observation], observations), current.number, journal, parameters)
+            return Result(Exit.DONE, f"{current.machine}: complete; {next_result.sentence}")
         if current and _has_left_stage(current, parameters):
-            journal.outputs(_calls(current))
+            journal.outputs(_call_outputs(current))
             return Result(Exit.DONE, f"{current.machine}: {parameters.stage} has ended")
+
         if observation.rounds and not current:
             reason = "the step has started again"
             break
@@ -138,22 +142,22 @@ def _follow_round(polls: Iterator[Observation], clock: Clock, journal: Journal, 
 
 def _has_left_stage(current: Round, parameters: RoundParameters) -> bool:
     """Return whether the pod must end before its round does. The template of an earlier release has a pod per stage."""
-    later = current.stage.rank > (parameters.stage or Stage.DONE).rank
-    return later and (current.stage.runs_hooks or not parameters.chained)
+    is_past_stage = current.stage.rank > (parameters.stage or Stage.DONE).rank
+    return is_past_stage and (current.stage.runs_hooks or not parameters.chained)
 
 
-def _calls(current: Round) -> dict[str, str]:
+def _call_outputs(current: Round) -> dict[str, str]:
     """Return the encoded hook arguments of each phase of the round, by the name of their output parameter."""
     return {phase.template: call for phase, call in current.calls.items()}
 
 
-def _polls(
+def _poll_lease(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters
 ) -> Iterator[Observation]:
     """Poll the Lease forever, and yield the rounds that it records.
 
     The Workflow object can be large, so it is read only when the step that supervises the rollout may have ended. That
-    includes the first poll, or each pod that follows the step's end would wait for SILENCE again.
+    includes the first poll, or each pod that follows the step's end would wait for `SILENCE` again.
     """
     began_at = renewed_at = clock.now()
     last_renew_time = ""
@@ -161,22 +165,25 @@ def _polls(
     while True:
         try:
             lease = _read_lease(cluster, parameters)
-            run_state = _run_state(lease, parameters)
+            run_state = _read_run_state(lease, parameters)
             now = clock.now()
             renew_time = text(lease, "spec", "renewTime")
             if renew_time != last_renew_time:
                 last_renew_time = renew_time
                 renewed_at = now
+
             may_have_ended = is_first or run_state is None or run_state.rounds_ended
             phase = _step_phase(cluster, parameters) if may_have_ended or now - renewed_at >= SILENCE else ""
             if phase:  # the step may have written its last rounds since the Lease was read
-                run_state = _run_state(_read_lease(cluster, parameters), parameters)
+                run_state = _read_run_state(_read_lease(cluster, parameters), parameters)
         except (Unreachable, Malformed) as error:
             journal.say(clock.now(), f"poll failed: {error}; retrying")
         else:
             is_first = False
             yield Observation(run_state.rounds if run_state else (), phase)
-        clock.wait(min(max((clock.now() - began_at) / 10, SHORTEST), LONGEST).total_seconds())
+
+        interval = max((clock.now() - began_at) / 10, SHORTEST)
+        clock.wait(min(interval, LONGEST).total_seconds())
 
 
 def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Object:
@@ -185,7 +192,8 @@ def _read_lease(cluster: ManagementCluster, parameters: RoundParameters) -> Obje
     return {}
 
 
-def _run_state(lease: Object, parameters: RoundParameters) -> RunState | None:
+def _read_run_state(lease: Object, parameters: RoundParameters) -> RunState | None:
+    """Return this run's state from the Lease, or None if the Lease is malformed or has another run's state."""
     with suppress(Malformed):  # the supervising step reports a malformed Lease
         lease_state = lease_state_of(lease)
         return lease_state.progress if lease_state.progress_run == parameters.workflow_uid else None

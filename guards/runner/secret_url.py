@@ -13,8 +13,10 @@ from guards.runner.receivers import Request, ping_request
 
 @dataclass(frozen=True)
 class SecretUrl:
+    """An HTTP endpoint whose URL is read from a mounted Secret for each request."""
+
     service: str
-    """What errors call the other side."""
+    """The endpoint's name in error messages, such as "slack"."""
     secret: str
     """The Secret's `namespace/name`, for error messages."""
     folder: Path
@@ -26,11 +28,11 @@ class SecretUrl:
         return self.send("GET", lambda url, _: ping_request(url))
 
     def send(self, method: str, build: Callable[[str, str], Request]) -> str | None:
-        """Send what `build` makes of the URL and the key. Return None after a 2xx, and otherwise the problem."""
+        """Send the request that `build(url, signing_key)` returns. Return None after a 2xx, or else the error."""
         try:
-            url = self._read("url")
-            key = self._read("key")
-            proxy = self._read("proxy")
+            url = self._read_key("url")
+            key = self._read_key("key")
+            proxy = self._read_key("proxy")
             if not url:
                 return f"Secret {self.secret} has no key url"
             if proxy and not is_supported(proxy):
@@ -45,11 +47,12 @@ class SecretUrl:
         try:
             response = transport.send(method, request.url, request.headers, request.body or None, seconds=self.seconds)
         except KubeError as error:
-            return f"{self.service} cannot be reached{' through its proxy' if proxy else ''} ({kind_of(error)})"
+            route = " through its proxy" if proxy else ""
+            return f"{self.service} cannot be reached{route} ({kind_of(error)})"
         finally:
             transport.close()
         return None if 200 <= response.status < 300 else f"{self.service} answered {response.status}"
 
-    def _read(self, name: str) -> str:
+    def _read_key(self, name: str) -> str:
         path = self.folder / name
         return path.read_text(encoding="utf-8").strip() if path.exists() else ""

@@ -31,7 +31,7 @@ from guards.shared.durations import format_duration
 
 GONE_LOOKS = 3
 GONE_PERIOD = timedelta(seconds=30)
-"""How long a Machine must be missing before it counts as gone. It must also be missing in GONE_LOOKS consecutive polls.
+"""How long a Machine must be missing before it counts as gone, over at least `GONE_LOOKS` consecutive polls.
 
 A brief absence proves nothing: a Machine also disappears from the list while someone edits its label and then restores
 it.
@@ -63,17 +63,17 @@ class LeaseSession:
         self.step = step
         self.workflow = WorkflowState()
         self._written_at: datetime | None = None
-        self._stored: RunState | None = None
-        self._absent: Mapping[str, Streak] = {}
+        self._stored_state: RunState | None = None
+        self._absences: Mapping[str, Streak] = {}
         self._counted_at: datetime | None = None
-        self._last_line = ""
+        self._last_logged_reason = ""
         self._inherited_last_copies: frozenset[str] = frozenset()
         """The last copies that the Lease listed when it was acquired, until `caught_up` adds them to the run state."""
 
     @property
     def why_not(self) -> str | None:
         """Return why this run may not act now, or None if it holds the Lease."""
-        return None if self.fence.held else (self.fence.lost or self._last_line or "the Lease is not held")
+        return None if self.fence.held else (self.fence.lost or self._last_logged_reason or "the Lease is not held")
 
     def summary_of_acts(self) -> str:
         """Return a note for the status message that lists this run's reboots and deletes. Empty if there were none."""
@@ -106,6 +106,10 @@ class LeaseSession:
         return replace(run_state, last_copies=run_state.last_copies | inherited) if inherited else run_state
 
     def _initial_state(self, first: Snapshot) -> RunState:
+        """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one.
+
+        The state is "forgetful" if an earlier pod's observations were lost.
+        """
         self._acquire()
         lease_state = self.fence.lease_state
         under_way = is_under_way(lease_state, self.parameters.workflow_uid)  # `argo retry` starts the timeout anew
@@ -114,11 +118,13 @@ class LeaseSession:
             return with_history(RunState(started_at=first.taken_at), history)
         if self.fence.renewed_at is None:
             return RunState(started_at=first.taken_at, forgetful=True)
+
         run_state = resumed(lease_state.progress, self.fence.renewed_at, first.taken_at)
         if run_state.forgetful:
             self._log_once(
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
             )
+
         if lease_state.progress_step == str(self.step) or not run_state.progress:
             return run_state
         return acted(run_state, self.step, first.taken_at, f"waiting for {self.step} began")
@@ -130,12 +136,15 @@ class LeaseSession:
         """
         self._count_absent(poll.snapshot)
         now = self._clock.now()
-        due = self._written_at is None or now - self._written_at >= RENEW_EVERY
-        if due:
+        is_renewal_due = self._written_at is None or now - self._written_at >= RENEW_EVERY
+        if is_renewal_due:
             self._written_at = now
             self._acquire()
-        if self.fence.held and (due or self._stored is None or not same(lasting_part(poll.run_state), self._stored)):
+        if self.fence.held and (is_renewal_due or self._has_unsaved_changes(poll)):
             self.store(self.lease_state(poll))
+
+    def _has_unsaved_changes(self, poll: Poll) -> bool:
+        return self._stored_state is None or not same(lasting_part(poll.run_state), self._stored_state)
 
     def finish(self, poll: Poll, result: Result) -> str:
         """Store the step's result, with retries.
@@ -153,12 +162,13 @@ class LeaseSession:
         run_state = suspended(poll.run_state, wait, poll.snapshot.server_time)
         self._store_with_retries(replace(self.lease_state(poll), progress=run_state))
 
-    def _store_with_retries(self, last: LeaseState) -> str:
-        until = self._clock.now() + OUTCOME_TIMEOUT
+    def _store_with_retries(self, final_state: LeaseState) -> str:
+        """Store the state while the Lease is held. Return a note for the status message if time runs out, else ""."""
+        deadline = self._clock.now() + OUTCOME_TIMEOUT
         while self.fence.held:
-            if self.store(replace(last, acts=self.fence.lease_state.acts)):
+            if self.store(replace(final_state, acts=self.fence.lease_state.acts)):
                 return ""
-            if self._clock.now() >= until:
+            if self._clock.now() >= deadline:
                 tried = f"for {format_duration(OUTCOME_TIMEOUT)}"
                 return f"this outcome could not be stored in the Lease {tried}: the next run will not see it"
             self._clock.wait(OUTCOME_RETRY)
@@ -171,7 +181,7 @@ class LeaseSession:
         except (KubeError, Lost) as error:
             self._log_once(f"{error}; remediation is suspended until it is acquired")
             return False
-        self._stored = lease_state.progress
+        self._stored_state = lease_state.progress
         if not fits(lease_state):
             self._log_once(
                 "the state is too large to persist: after a pod restart, G4 cannot use it and remediation is disabled"
@@ -180,7 +190,7 @@ class LeaseSession:
 
     def lease_state(self, poll: Poll) -> LeaseState:
         """Return the state to store in the Lease, updated with the run state from this poll."""
-        gone = [uid for uid, absence in self._absent.items() if absence.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
+        gone = [uid for uid, absence in self._absences.items() if absence.lasted(poll.now, GONE_LOOKS, GONE_PERIOD)]
         return replace(
             pruned(self.fence.lease_state, poll.snapshot, gone),
             progress_run=self.parameters.workflow_uid,
@@ -198,7 +208,7 @@ class LeaseSession:
         self._counted_at = snapshot.taken_at
         present = {machine.uid for machine in snapshot.machines}
         absent = {act.uid for act in self.fence.lease_state.acts} - present
-        self._absent = {uid: longer(self._absent.get(uid), snapshot.taken_at) for uid in absent}
+        self._absences = {uid: longer(self._absences.get(uid), snapshot.taken_at) for uid in absent}
 
     def _outcome(self, poll: Poll, result: Result | None) -> LastRun:
         """Return the run's result for storing in the Lease.
@@ -217,6 +227,7 @@ class LeaseSession:
             at=self._clock.now(),
             earlier=unseen(self.fence.lease_state.outcome, self.parameters.workflow_uid, pool_uids),
         )
+
         is_last_step = poll.scopes_with_pools[-1:] == (self.step,)
         if result and (result.exit is not Exit.DONE or is_last_step):
             return ended_as(outcome, result)
@@ -245,8 +256,8 @@ class LeaseSession:
         return attempts(workflow, [str(scope) for scope in SCOPES]) <= 1
 
     def _log_once(self, reason: str) -> None:
-        if reason != self._last_line:
-            self._last_line = reason
+        if reason != self._last_logged_reason:
+            self._last_logged_reason = reason
             self._journal.line(self._clock.now(), f"the Lease: {reason}")
 
 
@@ -287,17 +298,26 @@ def release(cluster: ManagementCluster, clock: Clock, parameters: Parameters, re
     Transient errors are retried for OUTCOME_TIMEOUT. Return "" on success, or else an error text to append to the run's
     status message.
     """
-    last = None
+    outcome = None
     if result.exit is not Exit.BUG:  # otherwise the run's outcome is unknown
-        last = ended_as(LastRun(parameters.workflow_uid, parameters.workflow_name, {}, None, "", clock.now()), result)
-    until = clock.now() + OUTCOME_TIMEOUT
+        this_run = LastRun(
+            run=parameters.workflow_uid,
+            workflow=parameters.workflow_name,
+            generations={},
+            exit=None,
+            sentence="",
+            at=clock.now(),
+        )
+        outcome = ended_as(this_run, result)
+
+    deadline = clock.now() + OUTCOME_TIMEOUT
     while True:
         try:
-            LeaseLock(cluster, clock, parameters).release(last)
+            LeaseLock(cluster, clock, parameters).release(outcome)
         except Forbidden:  # no step held it, or one already failed with this error; the next run takes it over
             return ""
         except KubeError as error:
-            if clock.now() >= until or not isinstance(error, Unreachable | Conflict):
+            if clock.now() >= deadline or not isinstance(error, Unreachable | Conflict):
                 return f"the Lease could not be released: {error}"
         else:
             return ""

@@ -38,14 +38,15 @@ class _Refused(Exception):
 def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
     """Start the run unless an earlier pod of this step has, wait for it, and write the step's outputs."""
     try:
-        result = _follow(cluster, clock, journal, parameters)
+        result = _start_and_follow(cluster, clock, journal, parameters)
     except _Refused as refused:
         result = refused.result
     except Forbidden as error:
         fix = safe(f"add `serviceAccounts: [submitter]` to rollout.yaml, which exports {SUBMITTER}, and apply that")
-        result = Result.failed(error.exit, Finding("", error.cause, remedies=(fix,)))
+        result = Result.failed(error.exit, Finding(rule="", text=error.cause, remedies=(fix,)))
     except KubeError as error:  # after an outage, Argo retries the step, and the run's name shows whether it exists
         result = Unfinished(error.exit, str(error))
+
     journal.outputs({EXIT_CODE: str(int(result.exit)), FINDINGS: findings_json(result)})
     if result.exit in RETRIED and not isinstance(result, Unfinished):
         # The run has ended with this code. Argo would retry the step for it, and each pod would find the same result.
@@ -54,33 +55,36 @@ def run_submit(cluster: ManagementCluster, clock: Clock, journal: Journal, param
 
 
 def run_name(parameters: SubmitParameters) -> str:
-    """Return the name of the step's run, which is the same for each of its pods, so that only one create succeeds.
+    """Return the name of the step's run. It is the same for each retry of the step, so only one run is created.
 
-    A repeated block around the step gets a run of its own, because the earlier run's success says nothing about now.
+    If Argo repeats a whole block that contains the step, the node's name differs, and the step starts a new run.
     """
     step = _RETRY_NUMBER.sub("", parameters.node)
     identity = json.dumps([parameters.workflow_uid, step, dict(parameters.arguments)], sort_keys=True)
     return name_prefix(parameters.cluster_name) + hashlib.sha256(identity.encode()).hexdigest()[:10]
 
 
-def _follow(cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters) -> Result:
+def _start_and_follow(
+    cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: SubmitParameters
+) -> Result:
     namespace = parameters.workflow_namespace
     name = run_name(parameters)
     try:
         run = cluster.get(WORKFLOW, namespace, name)
         journal.line(clock.now(), f"following run {name}, which an earlier attempt started")
     except NotFound:
-        run = _create(cluster, parameters, name)
+        run = _create_run(cluster, parameters, name)
         journal.line(clock.now(), f"started run {name}")
+
     journal.outputs({RUN: name})
-    stop = cli_hint("stop", parameters.cluster_name, parameters.cluster_namespace, f"-n {namespace}")
-    journal.line(clock.now(), f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop}")
+    stop_command = cli_hint("stop", parameters.cluster_name, parameters.cluster_namespace, f"-n {namespace}")
+    journal.line(clock.now(), f"stopping {parameters.workflow_name} does not stop that run. To stop it: {stop_command}")
 
-    def tell(news: str) -> None:
-        journal.line(clock.now(), news)
+    def log(message: str) -> None:
+        journal.line(clock.now(), message)
 
-    follower = Follower(cluster, clock, namespace, name, text(run, "metadata", "uid"), tell)
-    result = follower.to_the_end(None)
+    follower = Follower(cluster, clock, namespace, name, text(run, "metadata", "uid"), log)
+    result = follower.to_the_end(timeout=None)
     if result.exit is Exit.DONE and _was_superseded(follower.workflow):
         # A run that gives way to a newer one ends successfully, but the user's next step expects a finished rollout.
         command = cli_hint("watch", parameters.cluster_name, parameters.cluster_namespace)
@@ -89,10 +93,10 @@ def _follow(cluster: ManagementCluster, clock: Clock, journal: Journal, paramete
     return result
 
 
-def _create(cluster: ManagementCluster, parameters: SubmitParameters, name: str) -> Object:
+def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: str) -> Object:
     namespace = parameters.workflow_namespace
     _require_mutex_free(cluster, parameters)
-    template = _template(cluster, parameters)
+    template = _read_template(cluster, parameters)
     body = run_workflow({"name": name}, namespace, parameters.arguments, label(template, INSTANCE_LABEL))
     body["metadata"]["annotations"][SUBMITTED_BY] = BY_A_WORKFLOW + parameters.workflow_name
     try:
@@ -109,19 +113,20 @@ def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters
             f"{parameters.cluster_name}, so the run would wait for it for ever"
         )
         fix = safe("move the mutex to the templates that need it, and keep the rollout outside them")
-        raise _Refused(Exit.USAGE, Finding("", cause, remedies=(fix,)))
+        raise _Refused(Exit.USAGE, Finding(rule="", text=cause, remedies=(fix,)))
 
 
-def _template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
+def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
+    """Return the rollout's WorkflowTemplate. Refuse if it is missing, or lacks a parameter that the step passes."""
     description = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
-    apply = (safe("export and apply the overlay", "capi-rollout export"),)
+    apply_overlay = (safe("export and apply the overlay", "capi-rollout export"),)
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
     except NotFound as error:
-        raise _Refused(Exit.CONTRACT, Finding("", f"there is no {description}", remedies=apply)) from error
+        raise _Refused(Exit.CONTRACT, Finding("", f"there is no {description}", remedies=apply_overlay)) from error
     if unknown := undeclared(template, parameters.arguments):
         cause = f"the {description} has no parameter {', '.join(unknown)}: it was exported by a different release"
-        raise _Refused(Exit.CONTRACT, Finding("", cause, remedies=apply))
+        raise _Refused(Exit.CONTRACT, Finding(rule="", text=cause, remedies=apply_overlay))
     return template
 
 

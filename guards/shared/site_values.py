@@ -48,13 +48,13 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
         by_cluster = {}
         for cluster, settings in document.items():
             key = "" if cluster == DEFAULTS else cluster
-            by_cluster[key] = {name: _as_text(name, value) for name, value in settings.items()}
+            by_cluster[key] = {name: _to_parameter_text(name, value) for name, value in settings.items()}
         return _SITE_VALUES.validate_python(by_cluster, strict=True)
     except (yaml.YAMLError, AttributeError, TypeError, RecursionError) as error:
         raise ValueError(str(error)) from error
 
 
-def _as_text(name: str, value: Any) -> Any:
+def _to_parameter_text(name: str, value: Any) -> Any:
     """Convert a list or mapping from `siteValues`, such as `checks`, to the string form of that run parameter.
 
     Return any other value unchanged.
@@ -70,11 +70,11 @@ def _as_text(name: str, value: Any) -> Any:
             pools = {"" if pool == ALL_POOLS else pool: phases for pool, phases in value.items()}
             return json.dumps(pools, separators=(",", ":"))
         case "storage" | "volumes", list():
-            return json.dumps([_in_snake_case(entry) for entry in value], separators=(",", ":"))
+            return json.dumps([_with_snake_case_keys(entry) for entry in value], separators=(",", ":"))
         case "checks", list():  # the same text as `check_specs.encode`; Parameters validates it
-            return escape_substitutions(json.dumps([_in_snake_case(check) for check in value]))
+            return escape_substitutions(json.dumps([_with_snake_case_keys(check) for check in value]))
     return value
 
 
-def _in_snake_case(part: dict[str, Any]) -> dict[str, Any]:
-    return {to_snake(key): _in_snake_case(value) if key == "source" else value for key, value in part.items()}
+def _with_snake_case_keys(part: dict[str, Any]) -> dict[str, Any]:
+    return {to_snake(key): _with_snake_case_keys(value) if key == "source" else value for key, value in part.items()}

@@ -43,18 +43,19 @@ STEPS: dict[str, Callable[[Environment, Parameters], Result]] = {
 }
 
 
-_LABELS = {Exit.FORBIDDEN: "not permitted", Exit.CONTRACT: "incompatible", Exit.REFUSED: Decision.REFUSED.value}
+_LABEL_BY_EXIT = {Exit.FORBIDDEN: "not permitted", Exit.CONTRACT: "incompatible", Exit.REFUSED: Decision.REFUSED.value}
 
 
 def _error_result(error: KubeError | Unreadable) -> Result:
+    """Convert an API error, or an unreadable Lease, to the step's result."""
     if isinstance(error, KubeError):
-        cause = Finding("", error.cause, remedies=error.remedies)
+        cause = Finding(rule="", text=error.cause, remedies=error.remedies)
     else:
-        cause = Finding("", str(error))
-    label = _LABELS.get(error.exit, "")
+        cause = Finding(rule="", text=str(error))
+    label = _LABEL_BY_EXIT.get(error.exit, "")
     if cause.remedies:
         return Result.failed(error.exit, cause, label=label)
-    # Its text may end with a command, which a full stop would change.
+    # `Result.failed` would append a full stop, which could corrupt a command at the end of the error's text.
     return Result(error.exit, ": ".join(filter(None, (label, cause.text))), causes=(cause,), label=label)
 
 

@@ -36,25 +36,28 @@ from guards.steps.environment import Environment
 def run_conclude(environment: Environment, parameters: Parameters) -> Result:
     """Revoke all permits, and output the arguments for the `afterRollout` hooks.
 
-    A pool's hooks are left out if this run started no machine replacement in that pool, and all if they have run.
+    A pool's hooks are left out if this run started no machine replacement in that pool. No hook runs twice.
     """
     cluster = environment.cluster
     clock = environment.clock
     result = result_of_run(cluster, clock, parameters)
     problem = revoke_all(cluster, clock, parameters, result) if parameters.enforce else ""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
+
     nodes = nodes_by_id(workflow)
-    have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in hook_runs(nodes, parameters.workflow_name))
+    hooks_have_run = any(hook.phase is Phase.AFTER_ROLLOUT for hook in hook_runs(nodes, parameters.workflow_name))
     pools = pools_shown(nodes)
-    names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not have_run else ()
-    values = {
+    hook_names = hooks_of(parameters.hooks, Phase.AFTER_ROLLOUT, pools) if pools and not hooks_have_run else ()
+
+    hook_inputs = {
         "cluster": parameters.cluster_name,
         "namespace": parameters.cluster_namespace,
         "run": parameters.workflow_name,
         "outcome": _outcome_for_hooks(result, workflow),
     }
-    environment.journal.outputs({CALL: encode_call(dict.fromkeys(names, values), step_values(parameters.storage, {}))})
-    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(names) or 'none'}").noting(problem)
+    call = encode_call(dict.fromkeys(hook_names, hook_inputs), step_values(parameters.storage, {}))
+    environment.journal.outputs({CALL: call})
+    return Result(Exit.DONE, f"{Phase.AFTER_ROLLOUT} hooks: {', '.join(hook_names) or 'none'}").noting(problem)
 
 
 def _outcome_for_hooks(result: Result, workflow: Object) -> str:
@@ -74,10 +77,11 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     cluster = environment.cluster
     clock = environment.clock
     result = result_of_run(cluster, clock, parameters)
+
     problems = []
     if parameters.enforce:
         if result.is_stop and result.exit is not Exit.REFUSED:  # no step had time to list the unfinished work
-            result = _with_what_is_undone(environment, parameters, result)
+            result = _with_unfinished_work(environment, parameters, result)
         problems.append(revoke_all(cluster, clock, parameters, result))
         if result.is_stop and parameters.reboot_freed:
             problems.append(record_last_departures(cluster, clock, parameters))
@@ -90,12 +94,14 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
     environment.journal.count(figures(lease_state or LeaseState(), parameters.workflow_uid))
     if result.exit is not Exit.USAGE and lease_state is not None:
         problems.append(record_ending(cluster, clock, parameters, result, lease_state.outcome))
+
     if environment.receiver is not None:
         delivery_problem = tell_end(clock, environment.receiver, parameters, result, lease_state)
         problems.append(delivery_problem)
         # Recording the delivery delays the backstop's reminder. After a lost pod or a crash, this notification has
         # no command to offer, so the operator needs that reminder at once.
-        if result.exit not in (Exit.DONE, Exit.USAGE) and _offers_a_command(result) and not delivery_problem:
+        has_failed = result.exit not in (Exit.DONE, Exit.USAGE)
+        if has_failed and _offers_a_command(result) and not delivery_problem:
             record_announcement(cluster, clock, parameters)
     return result.noting(*problems)
 
@@ -104,7 +110,7 @@ def _offers_a_command(result: Result) -> bool:
     return any(remedy.commands for finding in result.findings for remedy in finding.remedies)
 
 
-def _with_what_is_undone(environment: Environment, parameters: Parameters, stop: Result) -> Result:
+def _with_unfinished_work(environment: Environment, parameters: Parameters, stop: Result) -> Result:
     """Add to the result of a stopped run what it has left unfinished, and the commands that finish it."""
     cluster = parameters.cluster_name
     namespace = parameters.cluster_namespace
@@ -114,10 +120,12 @@ def _with_what_is_undone(environment: Environment, parameters: Parameters, stop:
     except KubeError as error:
         explain = inspection("see what is undone", cli_hint("explain", cluster, namespace, namespace_flag))
         return with_undone(stop, [f"its open replacements could not be read: {error}"], [explain])
-    progress = (_read_lease_state(environment, parameters) or LeaseState()).progress
-    undone = undone_steps(parameters, replacements, list(progress.freed_hosts.values()) if progress else [])
+
+    run_state = (_read_lease_state(environment, parameters) or LeaseState()).progress
+    undone = undone_steps(parameters, replacements, list(run_state.freed_hosts.values()) if run_state else [])
     undone += [f"{record.name} had a permit, and may have left" for record in replacements if not record.departed_at]
-    undone += unused_preparations(progress.preparations if progress else {})
+    undone += unused_preparations(run_state.preparations if run_state else {})
+
     remedies = [new_run(cli_hint("submit", cluster, namespace, repeated(parameters), namespace_flag), text=CONTINUE)]
     if replacements:
         remedies.insert(0, safe(FINISH, cli_hint("stop", cluster, namespace, "--after-machine", namespace_flag)))

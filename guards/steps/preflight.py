@@ -36,6 +36,7 @@ from guards.steps.environment import Environment
 from guards.steps.startup import first_poll, has_lease, introduce, new_poller, peek_lease, workflow_state
 
 POLL_AGAIN = timedelta(seconds=10)
+"""The interval between polls while preflight waits."""
 GATE_TRIES = 8
 """The number of attempts, 5 s apart, to confirm that the admission gate is enforcing.
 
@@ -48,12 +49,14 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     mode = "enforce mode" if parameters.enforce else "watch mode"
     introduce(environment, parameters, f"{mode}, preflight check")
     environment.journal.count({ENFORCED: int(parameters.enforce)})
+
     poller = new_poller(environment, parameters)
     snapshot = first_poll(environment, parameters, poller)
     uses_lease = has_lease(environment, parameters, poller, ["get"])
     workflow = workflow_state(environment, parameters, poller)
     poll = advance(RunState(started_at=snapshot.taken_at, workflow=workflow), snapshot, parameters)
     needs_admission = uses_lease and bool(parameters.workflow_uid)
+
     while True:
         lease_state, holder = peek_lease(environment, parameters, poller) if uses_lease else (LeaseState(), None)
         # If another run holds the Lease, this run cannot start, and must not overwrite that run's recorded request.
@@ -61,11 +64,13 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             needs_admission = False
             if declined := poller.reachable(partial(admit, environment.cluster, poll, lease_state.outcome)):
                 return declined
-        newer_run = poller.reachable(partial(_newer_run, environment, parameters, poll.snapshot))
+
+        newer_run = poller.reachable(partial(_describe_newer_run, environment, parameters, poll.snapshot))
         result = preflight(poll, lease_state, newer_run, holder)
         awaited = _reason_to_poll_again(poll, lease_state, result)
         if not awaited:
             return _finish(environment, poll, result)
+
         if cause := cannot_judge(poll):
             return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
         environment.journal.say(poll.now, str(awaited))
@@ -77,7 +82,7 @@ def _reason_to_poll_again(poll: Poll, lease_state: LeaseState, result: Result) -
     """Return what preflight must wait for before `result` is final, or None if it is final now."""
     if result.decision is Decision.CONVERGED:
         waits = heartbeats_to_succeed(poll)
-        return Finding("", waits[0].reason) if waits else None
+        return Finding(rule="", text=waits[0].reason) if waits else None
     if result.exit is Exit.REFUSED:
         return refused_too_soon(poll, lease_state)
     return None
@@ -89,6 +94,7 @@ def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
         for finding in (*unknown_pools(poll), *unused_waivers(poll)):
             environment.journal.say(poll.now, str(finding))
         result = result.noting(expiry_note(poll))
+
     call = trial_call(poll.snapshot, poll.parameters, drill=False) if poll.parameters.enforce else ""
     # Write the output even if there is no hook to try. Argo would otherwise use its default, which fails the trials.
     environment.journal.outputs({CALL: call})
@@ -107,7 +113,7 @@ def _with_live_gate(environment: Environment, poll: Poll, result: Result) -> Res
     return without_gate(poll, problem) if problem else result
 
 
-def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
+def _describe_newer_run(environment: Environment, parameters: Parameters, snapshot: Snapshot) -> str | None:
     """Describe the unfinished Workflow that a later control-plane change has triggered. None if there is none."""
     pools = snapshot.pools_of(Scope.CONTROL_PLANE)
     if not parameters.tcp_generation or not parameters.workflow_namespace or not pools:
@@ -115,6 +121,7 @@ def _newer_run(environment: Environment, parameters: Parameters, snapshot: Snaps
     control_plane = pools[0]
     if int(parameters.tcp_generation) >= control_plane.generation:
         return None
+
     name = triggered_workflow(control_plane.name, control_plane.uid, control_plane.generation)
     try:
         newer = environment.cluster.get(WORKFLOW, parameters.workflow_namespace, name)

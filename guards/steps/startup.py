@@ -47,10 +47,12 @@ def introduce(environment: Environment, parameters: Parameters, purpose: str) ->
 
 
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
+    """Create the step's poller. In enforce mode it also probes preconditions, and revokes permits in an outage."""
     observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
     probes = parse_probes(parameters.preconditions) if parameters.enforce else {}
     prober = Prober(environment.cluster, parameters, probes, environment.tools) if probes else None
     poller = Poller(observer, environment.clock, environment.journal, prober)
+
     if parameters.enforce:
         poller.heartbeats = environment.heartbeats
         poller.boot = environment.clock.boot
@@ -84,8 +86,10 @@ def _missing_reads(cluster: ManagementCluster, parameters: Parameters) -> list[s
     missing = missing_permissions(cluster, used_kinds(parameters, adapter.kinds if adapter else ()), namespace)
     if missing and adapter:
         with suppress(Forbidden, NotFound):
-            live = text(cluster.get(CLUSTER, namespace, parameters.cluster_name), "spec", "controlPlaneRef", "kind")
-            if live != adapter.kind.name:
+            actual_kind = text(
+                cluster.get(CLUSTER, namespace, parameters.cluster_name), "spec", "controlPlaneRef", "kind"
+            )
+            if actual_kind != adapter.kind.name:
                 return missing_permissions(cluster, used_kinds(parameters, ()), namespace)
     return missing
 
@@ -118,8 +122,8 @@ def require_permissions(
 
 def _raise_if_missing(missing: list[str]) -> None:
     if missing:
-        apply = safe("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
-        raise Forbidden("; ".join(missing)).advising(apply)
+        apply_roles = safe("apply the Roles", "kubectl apply -k overlay/management/capi-rollout")
+        raise Forbidden("; ".join(missing)).advising(apply_roles)
 
 
 def workflow_state(environment: Environment, parameters: Parameters, poller: Poller) -> WorkflowState:
@@ -130,13 +134,14 @@ def workflow_state(environment: Environment, parameters: Parameters, poller: Pol
     """
     if not grants_permits(parameters):
         return WorkflowState()
+
     namespace = parameters.workflow_namespace
     name = parameters.workflow_name
     workflow = poller.reachable(lambda: environment.cluster.get(WORKFLOW, namespace, name))
     nodes = nodes_by_id(workflow)
     return WorkflowState(
-        suspensions.approved(workflow),
-        suspensions.can_suspend(workflow),
+        approved=suspensions.approved(workflow),
+        can_suspend=suspensions.can_suspend(workflow),
         is_stopping=stops_after_machine(workflow),
         has_slot=bool(queue_nodes(nodes.values())),
         display=display_of(workflow, nodes),

@@ -60,24 +60,26 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     """
     if not grants_permits(parameters):
         return Result(Exit.USAGE, "wait runs only in a Workflow in enforce mode")
+
     introduce(environment, parameters, "watches while the run waits, grants no permit")
     poller = new_poller(environment, parameters)
     workflow = own_workflow(poller)
-    first = first_poll(environment, parameters, poller)
+    first_snapshot = first_poll(environment, parameters, poller)
     lease_state, _ = peek_lease(environment, parameters, poller)
-    if stored := poller.reachable(lambda: stored_result(environment, parameters, WAIT, lease_state)):
-        return stored
+    if earlier_result := poller.reachable(lambda: stored_result(environment, parameters, WAIT, lease_state)):
+        return earlier_result
+
     under_way = is_under_way(lease_state, parameters.workflow_uid)
     scope = Scope(lease_state.progress_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit(lease_state)
     if under_way:
         poller.reachable(session.take_up)
-    return stand_by(poller, first, session, _new_notifier(environment, session))
+    return stand_by(poller, first_snapshot, session, _new_notifier(environment, session))
 
 
 @dataclass(frozen=True)
-class _Start:
+class _StartupState:
     """What the `control-plane` or `workers` step has read before it supervises anything."""
 
     snapshot: Snapshot
@@ -86,11 +88,12 @@ class _Start:
 
 
 def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -> Result:
+    """Set up the `control-plane` or `workers` step, and supervise that scope until the step ends."""
     if not parameters.covers(scope):
         return Result(Exit.DONE, f"{scope} is not in scope {parameters.scope}: nothing to do")
-    no_remediation = _why_no_remediation(environment, parameters)
+    why_disabled = _why_no_remediation(environment, parameters)
     # A bad credential is only announced here, because its Secret can be fixed while the step runs.
-    mode = _describe_mode(parameters, no_remediation or _credential_problem(environment, parameters))
+    mode = _describe_mode(parameters, why_disabled or _credential_problem(environment, parameters))
     introduce(environment, parameters, f"{mode}, waits for {scope}")
 
     poller = new_poller(environment, parameters)
@@ -101,39 +104,42 @@ def _run_scope(environment: Environment, parameters: Parameters, scope: Scope) -
         return supervise(poller, start.snapshot, NoLease(scope))
 
     session = _open_session(environment, parameters, scope, poller, start)
-    remediator = None if no_remediation else _new_remediator(environment, poller, session, start)
+    remediator = None if why_disabled else _new_remediator(environment, poller, session, start)
     session.workflow = workflow_state(environment, parameters, poller)
     return supervise(poller, start.snapshot, session, remediator, _new_notifier(environment, session))
 
 
 def _start_or_early_result(
     environment: Environment, parameters: Parameters, scope: Scope, poller: Poller
-) -> _Start | Result:
+) -> _StartupState | Result:
     """Read the cluster and the Lease. Return a result if the step has no work, has already ended or may not begin."""
     in_workflow = bool(parameters.workflow_uid)
-    first = first_poll(environment, parameters, poller)
+    first_snapshot = first_poll(environment, parameters, poller)
     uses_lease = has_lease(environment, parameters, poller, ["get", "create", "update"] if in_workflow else ["get"])
-    if not first.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
-        return Result(Exit.DONE, f"Cluster {first.cluster.name} has no MachineDeployment: no workers to wait for")
+    if not first_snapshot.pools_of(scope) and parameters.scope is Scope.ALL and scope is Scope.WORKERS:
+        return Result(
+            Exit.DONE, f"Cluster {first_snapshot.cluster.name} has no MachineDeployment: no workers to wait for"
+        )
+
     lease_state = peek_lease(environment, parameters, poller)[0] if uses_lease else LeaseState()
-    if stored := poller.reachable(lambda: stored_result(environment, parameters, scope, lease_state)):
-        return stored
+    if earlier_result := poller.reachable(lambda: stored_result(environment, parameters, scope, lease_state)):
+        return earlier_result
     if not is_under_way(lease_state, parameters.workflow_uid):  # a run that has started skips these checks
-        refused = _refusal(environment, poller, first, lease_state, has_record=uses_lease and in_workflow)
+        refused = _late_refusal(environment, poller, first_snapshot, lease_state, has_record=uses_lease and in_workflow)
         if refused:
             return refused
-    return _Start(first, lease_state, uses_lease)
+    return _StartupState(first_snapshot, lease_state, uses_lease)
 
 
-def _refusal(
-    environment: Environment, poller: Poller, first: Snapshot, lease_state: LeaseState, *, has_record: bool
+def _late_refusal(
+    environment: Environment, poller: Poller, first_snapshot: Snapshot, lease_state: LeaseState, *, has_record: bool
 ) -> Result | None:
     """Return the result of a step that may not begin after all, or None if it may.
 
     Preflight's checks can be outdated, for example after a wait in the fleet's queue. `has_record` says whether there
     is a request record in the Lease to check as well.
     """
-    poll = Poll(first, RunState(started_at=first.taken_at), poller.observer.parameters)
+    poll = Poll(first_snapshot, RunState(started_at=first_snapshot.taken_at), poller.observer.parameters)
     refused = step_may_begin(poll, lease_state)
     if refused or not has_record:
         return refused
@@ -141,7 +147,7 @@ def _refusal(
 
 
 def _open_session(
-    environment: Environment, parameters: Parameters, scope: Scope, poller: Poller, start: _Start
+    environment: Environment, parameters: Parameters, scope: Scope, poller: Poller, start: _StartupState
 ) -> LeaseSession:
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit(start.lease_state)
@@ -159,7 +165,7 @@ def _new_notifier(environment: Environment, session: LeaseSession) -> Notifier |
 
 
 def _new_remediator(
-    environment: Environment, poller: Poller, session: LeaseSession, start: _Start
+    environment: Environment, poller: Poller, session: LeaseSession, start: _StartupState
 ) -> "Remediator | None":
     """Create the Remediator, which reboots or deletes stuck machines. None if this Cluster cannot have one.
 
@@ -182,17 +188,17 @@ def _new_remediator(
     )
 
 
-def _describe_mode(parameters: Parameters, no_remediation: str | None) -> str:
+def _describe_mode(parameters: Parameters, why_disabled: str | None) -> str:
     """Say whether the step grants permits and remediates, for the first line of its log."""
     grants = grants_permits(parameters)
-    if not no_remediation:
+    if not why_disabled:
         actions = "reboots or deletes" if parameters.remediate is Remediate.REBOOT_DELETE else "reboots"
         stuck_after = format_duration(parameters.stuck_after)
         remediation = f"up to {parameters.max_remediations} {actions} of machines stuck for {stuck_after}"
         return f"grants permits, {remediation}" if grants else remediation
     if not parameters.max_remediations:  # nobody has asked for remediation, so its absence needs no reason
         return "grants permits" if grants else "watch mode"
-    return f"grants permits, no remediation ({no_remediation})" if grants else f"watch mode ({no_remediation})"
+    return f"grants permits, no remediation ({why_disabled})" if grants else f"watch mode ({why_disabled})"
 
 
 def _why_no_remediation(environment: Environment, parameters: Parameters) -> str | None:

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from pydantic import BaseModel, Field, ValidationError
 
-from guards.parameters import BackstopParameters, Parameters, ParameterSpec, Scope, _knobs
+from guards.parameters import BackstopParameters, Parameters, ParameterSpec, Scope, _parameter_specs
 
 
 class Fields(BaseModel):
@@ -20,7 +20,7 @@ def test_run_parameter_takes_its_name_default_choices_and_description_from_its_p
     """The WorkflowTemplate's arguments, the flags, the environment variables and the reference docs are all generated
     from the `ParameterSpec`s.
     """
-    assert _knobs(Fields) == (
+    assert _parameter_specs(Fields) == (
         ParameterSpec("clusterName", "cluster_name", None, (), "Of the Cluster.", own=False),
         ParameterSpec("scope", "scope", "all", ("all", "control-plane", "workers"), "", own=False),
         ParameterSpec("pollInterval", "poll_interval", "30s", (), "Between two looks.", own=False),

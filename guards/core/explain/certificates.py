@@ -126,7 +126,7 @@ def expiry_note(poll: Poll) -> str:
 def rotation_finding(poll: Poll, rotation: Rotation, *, active: bool) -> Finding:
     """Return the date with its remedies. `active` means that a run is in progress, whose settings are fixed."""
     remedies = _rotation_remedies(poll, rotation, active=active)
-    return Finding("certificates", rotation.text, rotation.pool.reference, remedies=remedies)
+    return Finding("certificates", rotation.text, subject=rotation.pool.reference, remedies=remedies)
 
 
 def _rotation_remedies(poll: Poll, rotation: Rotation, *, active: bool) -> tuple[Remedy, ...]:

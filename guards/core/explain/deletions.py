@@ -76,7 +76,7 @@ def _describe_stuck_deletion(poll: Poll, machine: Machine, since: datetime) -> F
 
     gist = f"has been deleting since {since:%Y-%m-%d %H:%M} UTC, and waits for {awaited}"
     text = f"{gist} ({machine.deletion})" if machine.deletion else gist
-    return Finding("stuck-deletion", text, f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)
+    return Finding("stuck-deletion", text, subject=f"Machine {machine.name}", remedies=tuple(remedies), gist=gist)
 
 
 def _stuck_threshold(poll: Poll, machine: Machine) -> timedelta:

@@ -22,7 +22,7 @@ def provider_stages(poll: Poll) -> Iterator[Finding]:
         for deletion in pool.deletions:
             if deletion.stage:
                 text, remedies = _describe_stage(deletion, pool, poll)
-                yield Finding(deletion.stage, text, f"Machine {deletion.machine}", remedies=remedies)
+                yield Finding(deletion.stage, text, subject=f"Machine {deletion.machine}", remedies=remedies)
 
 
 def _describe_stage(deletion: Deletion, pool: Pool, poll: Poll) -> tuple[str, tuple[Remedy, ...]]:

@@ -116,12 +116,12 @@ def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
 
     mark = several(f"if {machine.name} does not recover, make it go first", steps)
     text = "is unavailable, but the controller may remove a healthy machine first"
-    return Finding("delete-machine", text, f"Machine {machine.name}", remedies=(mark,))
+    return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(mark,))
 
 
 def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -> Finding:
     return Finding(
-        "manual-delete", cause, f"Machine {machine.name}", remedies=(manual_delete(poll, machine, condition),)
+        "manual-delete", cause, subject=f"Machine {machine.name}", remedies=(manual_delete(poll, machine, condition),)
     )
 
 
@@ -174,7 +174,7 @@ def ways_out(poll: Poll) -> Iterator[Finding]:
             continue  # an override would endanger etcd, exists already, or would rest on an unknown state
         text = f"replace {machine.name} without a run, which skips its checks and hooks and can lose its data"
         override = commands.overriding(poll, machine, text)
-        yield Finding("override", "is unavailable", f"Machine {machine.name}", remedies=(override,))
+        yield Finding("override", "is unavailable", subject=f"Machine {machine.name}", remedies=(override,))
 
 
 def _first_to_override(poll: Poll, turn: Turn) -> Machine | None:

@@ -40,7 +40,7 @@ def setup_ahead(poll: Poll) -> list[Finding]:
             if key not in reported_keys:
                 reported_keys.add(key)
                 text = f"will be held when its turn comes: {outcome.text}"
-                findings.append(Finding(outcome.rule, text, outcome.pool, remedies=outcome.remedies, key=key))
+                findings.append(Finding(outcome.rule, text, subject=outcome.pool, remedies=outcome.remedies, key=key))
     return findings[:MOST_NAMED]
 
 

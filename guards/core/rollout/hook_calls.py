@@ -1,7 +1,7 @@
 """Build the "calls" with which a round starts a machine's hooks.
 
 A call is one encoded string with the names of the hooks to run and their inputs, such as the machine and its Node. The
-built-in steps of a `storage` entry run like hooks, and get further values of their own.
+built-in steps of a `storage_values` entry run like hooks, and get further values of their own.
 """
 
 import json
@@ -21,16 +21,19 @@ from guards.shared.hooks import GONE_AT, OTHERS, SKIP, Phase, encode_call, hooks
 from guards.shared.storage import step_values
 
 
-def encode_before_calls(poll: Poll, key: str, machine: str) -> dict[Phase, str]:
+def encode_before_calls(poll: Poll, pool_key: str, machine: str) -> dict[Phase, str]:
     """Return the encoded names and inputs of the before hooks that the machine still needs, by phase."""
-    values = _hook_inputs(poll, key, departure_of(poll, machine))
-    earlier: list[Departure] = []
+    values = _hook_inputs(poll, pool_key, departure_of(poll, machine))
+
+    # If this machine is a successor that is being retried, its predecessors' `afterMachine` hooks are still pending.
+    earlier_departures: list[Departure] = []
     for record in open_replacements(poll):
         if record.successor == machine:
-            earlier += record.pending
-    storage = _storage_values(poll, {}, machine, earlier)
-    phases = lacking(poll, key, machine)
-    return {phase: encode_call(dict.fromkeys(names, values), storage) for phase, names in phases.items()}
+            earlier_departures += record.pending
+
+    storage_values = _storage_values(poll, {}, machine, earlier_departures)
+    names_by_phase = lacking(poll, pool_key, machine)
+    return {phase: encode_call(dict.fromkeys(names, values), storage_values) for phase, names in names_by_phase.items()}
 
 
 def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> str:
@@ -38,46 +41,54 @@ def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> 
     values = _hook_inputs(poll, record.pool, departure)
     if successor := successor_of(poll, record):
         values |= {"successor": successor.name, "successor_node": successor.node}
+
     still_exists = any(machine.name == departure.machine for machine in poll.snapshot.machines)
-    shared = {
+    shared_values = {
         GONE_AT: record.gone_at.isoformat() if record.gone_at and not still_exists else "",
         SKIP: commands.skip_hooks(poll, record, departure.machine),
     }
-    storage = _storage_values(poll, shared, departure.machine, record.pending)
+    storage_values = _storage_values(poll, shared_values, departure.machine, record.pending)
 
-    # A hook gets the result of the `beforeMachine` hook of its name. If the user has only one, the names may differ.
+    # The input `prepared` is the result of the `beforeMachine` hook with the same name. If the user has only one
+    # `beforeMachine` hook, all of the user's `afterMachine` hooks get its result.
     before_hooks = hooks_of(poll.parameters.hooks, Phase.BEFORE_MACHINE, [record.pool])
-    user_hooks = [name for name in before_hooks if name not in storage]
+    user_hooks = [name for name in before_hooks if name not in storage_values]
     only_result = departure.prepared.get(user_hooks[0], "") if len(user_hooks) == 1 else ""
+
     inputs = {}
     for name in hooks_of(poll.parameters.hooks, Phase.AFTER_MACHINE, [record.pool]):
-        default = "" if name in storage else only_result
+        default = "" if name in storage_values else only_result
         inputs[name] = values | {"prepared": departure.prepared.get(name, default)}
-    return encode_call(inputs, storage)
+    return encode_call(inputs, storage_values)
 
 
 def _storage_values(
-    poll: Poll, shared: dict[str, str], machine: str, pending: Sequence[Departure]
+    poll: Poll, shared_values: dict[str, str], machine: str, pending: Sequence[Departure]
 ) -> dict[str, dict[str, str]]:
-    """Return the values of each storage step. After a retry, one replacement has removed several machines."""
-    storage = step_values(poll.parameters.storage, shared)
-    for name, values in storage.items():
+    """Return the inputs of each storage step, by the step's name.
+
+    After a retry, one replacement has removed several machines. Each step then also gets the results of its
+    `beforeMachine` calls for the other machines in `pending`.
+    """
+    storage_values = step_values(poll.parameters.storage, shared_values)
+    for name, values in storage_values.items():
         results = [other.prepared[name] for other in pending if other.machine != machine and other.prepared.get(name)]
         if results:
             values[OTHERS] = json.dumps(results)
-    return storage
+    return storage_values
 
 
-def _hook_inputs(poll: Poll, key: str, departure: Departure) -> dict[str, str]:
+def _hook_inputs(poll: Poll, pool_key: str, departure: Departure) -> dict[str, str]:
+    """Return the inputs that every hook of this machine receives."""
     cluster = poll.snapshot.cluster
     return {
         "cluster": cluster.name,
         "namespace": cluster.namespace,
         "run": poll.parameters.workflow_name,
-        "pool": pool_name(key),
+        "pool": pool_name(pool_key),
         "machine": departure.machine,
         "node": departure.node,
         "addresses": departure.addresses,
         "old_version": departure.version,
-        "new_version": next((pool.version for pool in poll.snapshot.pools if key_of(pool) == key), ""),
+        "new_version": next((pool.version for pool in poll.snapshot.pools if key_of(pool) == pool_key), ""),
     }

@@ -29,31 +29,33 @@ from guards.shared.remedies import new_run, safe
 
 def preflight_now(poll: Poll, lease_state: LeaseState, holder: str | None) -> Result:
     """Return preflight's result. If a run would wait before it refuses, the first finding says for what."""
-    result = preflight(poll, lease_state, None, holder)
+    result = preflight(poll, lease_state, newer_run=None, holder=holder)
     missing_gate = gate_of(poll.snapshot).missing if poll.parameters.enforce else ""
     if missing_gate and result.decision in (Decision.ROLL, Decision.REFUSED):
         return without_gate(poll, missing_gate)
-    unknown = _why_status_is_stale(poll)
-    if result.decision is Decision.ROLL and unknown:  # the run would start, and then wait
-        return replace(Result.failed(Exit.REFUSED, *unknown), decision=result.decision)
-    awaited = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
-    if awaited is None:
+
+    stale_status = _why_status_is_stale(poll)
+    if result.decision is Decision.ROLL and stale_status:  # the run would start, and then wait
+        return replace(Result.failed(Exit.REFUSED, *stale_status), decision=result.decision)
+
+    wait_finding = refused_too_soon(poll, lease_state) if result.exit is Exit.REFUSED else None
+    if wait_finding is None:
         return result
-    first = replace(awaited, text=f"a run would be {awaited.text}")
-    failed = Result.failed(result.exit, first, *result.findings, label=result.label)
+    leading_finding = replace(wait_finding, text=f"a run would be {wait_finding.text}")
+    failed = Result.failed(result.exit, leading_finding, *result.findings, label=result.label)
     return replace(failed, decision=result.decision, commands=result.commands)
 
 
 def budget_now(poll: Poll) -> Result:
     """Return whether the unavailability budgets are known to hold."""
     findings = [*has_pools(poll), *_why_status_is_unknown(poll), *violations(poll)]
-    findings = findings or _missing_now(poll) or _permits_over_budget(poll)
+    findings = findings or _missing_replica_findings(poll) or _permits_over_budget(poll)
     if findings:
         return Result.failed(Exit.REFUSED, *led_by(remedies(poll), findings))
     return Result(Exit.DONE, "; ".join(counts.line() for counts in budgets(poll)))
 
 
-def _missing_now(poll: Poll) -> list[Finding]:
+def _missing_replica_findings(poll: Poll) -> list[Finding]:
     """Return a finding for each budget in which too many replicas are missing or unavailable.
 
     A run tolerates that for 30 s, and excuses the replicas of a scale-up. This function does neither, because a single
@@ -61,26 +63,33 @@ def _missing_now(poll: Poll) -> list[Finding]:
     """
     findings = []
     for counts in _relevant_budgets(poll):
-        strict = replace(counts, scaling=(), uncreated=0)
-        if strict.unexplained_slots > strict.allowed:
-            findings.append(missing_replicas(strict, poll, poll.now))
+        strict_counts = replace(counts, scaling=(), uncreated=0)
+        if strict_counts.unexplained_slots > strict_counts.allowed:
+            findings.append(missing_replicas(strict_counts, poll, poll.now))
     return findings
 
 
 def _relevant_budgets(poll: Poll) -> list[Counts]:
-    """Return the budgets of the scope. The workers also need the control plane."""
-    other = other_budget(poll)
-    return [*budgets(poll), other] if other and other.label == Scope.CONTROL_PLANE else [*budgets(poll)]
+    """Return the counts of the run's budgets. For a workers-only run, add those of the control plane."""
+    other_scope_counts = other_budget(poll)
+    return (
+        [*budgets(poll), other_scope_counts]
+        if other_scope_counts and other_scope_counts.label == Scope.CONTROL_PLANE
+        else [*budgets(poll)]
+    )
 
 
 def _permits_over_budget(poll: Poll) -> list[Finding]:
-    """Count a machine that has a permit as gone, if there is no room for it. A killed run leaves its permit behind."""
+    """Return a finding for each usable permit, if the budget allows no machine to be down.
+
+    A run that was killed can leave its permit behind, and Cluster API may still use it.
+    """
     if any(counts.allowed > 0 for counts in _relevant_budgets(poll)):
         return []  # a permit is granted only within the budget
-    return _usable_permits(poll)
+    return _usable_permit_findings(poll)
 
 
-def _usable_permits(poll: Poll) -> list[Finding]:
+def _usable_permit_findings(poll: Poll) -> list[Finding]:
     close = safe("if no run is active, revoke it", commands.cli(poll, "gate close"))
     return [
         Finding("permit", f"the permit for {permit} may still be used", remedies=(close,)) for permit in counted(poll)
@@ -88,7 +97,7 @@ def _usable_permits(poll: Poll) -> list[Finding]:
 
 
 def _why_status_is_unknown(poll: Poll) -> list[Finding]:
-    """Return why the Machines' conditions may not show the Nodes' state. A run bridges that with what it saw before."""
+    """Return why the Machines' conditions may not reflect their Nodes: they are stale, or Cluster API is paused."""
     if findings := _why_status_is_stale(poll):
         return findings
     if poll.snapshot.cluster.paused or any(machine.paused for machine in poll.machines):
@@ -103,7 +112,7 @@ def _why_status_is_stale(poll: Poll) -> list[Finding]:
     if is_unreachable(poll.snapshot):
         return [Finding("G4", "Cluster API cannot reach the Nodes, so their state is unknown", cluster, remedies=check)]
     if hidden := [machine for machine in poll.machines if is_hidden(machine) and not machine.deleting_since]:
-        return [Finding("G4", f"the status of {names(hidden)} is out of date", cluster, remedies=check)]
+        return [Finding("G4", f"the status of {names(hidden)} is out of date", subject=cluster, remedies=check)]
     return []
 
 
@@ -111,21 +120,24 @@ def unsettled(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
     if findings := [*has_pools(poll), *_why_status_is_unknown(poll)]:
         return findings
-    result = preflight(poll, lease_state, None, None)
+
+    result = preflight(poll, lease_state, newer_run=None, holder=None)
     if result.decision is Decision.CONVERGED:
-        return _missing_now(poll) or _usable_permits(poll)
+        return _missing_replica_findings(poll) or _usable_permit_findings(poll)
     if result.exit is not Exit.DONE:
         return list(result.findings)
+
     poll = replace(poll, run_state=with_history(poll.run_state, lease_state))
     scopes = poll.scopes_with_pools
     open_records = unclosed(poll, scopes[-1])
     causes = [*unfinished(poll.snapshot, scopes), *(f"{record} is open" for record in open_records)]
     text = "; ".join(causes) or f"a machine has changed within the last {format_duration(SETTLED)}, or is being updated"
-    offered = remedies(poll)
+
+    suggestions = remedies(poll)
     needs_a_run = open_records or any(is_outdated(poll.snapshot, pool) for pool in poll.pools)
-    if poll.parameters.enforce and needs_a_run and not offered:
-        offered = (new_run(commands.submit(poll), text="if no run is active, start one"),)
-    return [Finding("", text, remedies=offered)]
+    if poll.parameters.enforce and needs_a_run and not suggestions:
+        suggestions = (new_run(commands.submit(poll), text="if no run is active, start one"),)
+    return [Finding(rule="", text=text, remedies=suggestions)]
 
 
 def settled(poll: Poll) -> str:

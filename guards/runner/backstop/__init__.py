@@ -23,29 +23,32 @@ def run_backstop(
     clock: Clock,
     journal: Journal,
     parameters: BackstopParameters,
-    surroundings: Surroundings | None = None,
+    services: Surroundings | None = None,
 ) -> Result:
     """Make one pass. If anything fails, the result has the exit code of the first failure."""
-    surroundings = surroundings or Surroundings()
+    services = services or Surroundings()
     reports = []
     # The lost events come first, so that their Clusters have a run when they are compared.
-    for part in (start_lost_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, surroundings)):
-        for report in part:
+    for stage in (start_lost_runs(cluster, clock, parameters), ClusterPass(cluster, clock, parameters, services)):
+        for report in stage:
             journal.line(clock.now(), report.text)
             reports.append(report)
+
     # If something has failed or nobody could be notified, omit the ping, so that the monitoring service alerts.
     may_ping = not any(report.exit or report.is_unannounced for report in reports)
     journal.count({MAY_PING: int(may_ping)})
-    if may_ping and (problem := surroundings.ping()):
+    if may_ping and (problem := services.ping()):
         reports.append(Report(f"the ping was not sent: {problem}", Exit.UNREACHABLE))
-    return journal.end(clock.now(), _result(reports))
+    return journal.end(clock.now(), _summarize_pass(reports))
 
 
-def _result(reports: list[Report]) -> Result:
+def _summarize_pass(reports: list[Report]) -> Result:
+    """Combine the reports into the step's result. Its message lists the failures first."""
     failures = [report for report in reports if report.exit]
-    news = [report for report in reports if report.is_news and not report.exit]
-    if not failures and not news:
+    noteworthy = [report for report in reports if report.is_news and not report.exit]
+    if not failures and not noteworthy:
         summary = "; ".join(report.text for report in reports) or "the pass is over"
         return Result(Exit.DONE, f"nothing to start: {summary}")
-    code = failures[0].exit if failures else Exit.DONE
-    return Result(code, "; ".join(report.text for report in (*failures, *news)))
+
+    exit_code = failures[0].exit if failures else Exit.DONE
+    return Result(exit_code, "; ".join(report.text for report in (*failures, *noteworthy)))

@@ -47,6 +47,7 @@ class Surroundings:
     """What a pass needs besides the management cluster's API."""
 
     receiver: Callable[[Parameters], Receiver | None] = lambda _: None
+    """Returns the notification receiver that a Cluster's parameters configure, if any."""
     expiries: Callable[[Poll], Iterable[Finding]] = lambda _: ()
     """Finds a Cluster's credentials and certificates that expire soon. A finding has the same key in every pass."""
     ping: Callable[[], str | None] = lambda: None
@@ -55,22 +56,27 @@ class Surroundings:
 
 @dataclass
 class ClusterPass:
-    """Iterating over it makes the pass. It keeps the objects of only one Cluster at a time."""
+    """One visit to every Cluster. Iterating over this object performs the visits, and yields their reports.
+
+    Only one Cluster's objects are in memory at a time.
+    """
 
     cluster: ManagementCluster
     clock: Clock
     parameters: BackstopParameters
     surroundings: Surroundings
-    _undeliverable: dict[str, str] = field(default_factory=dict)
+    _receiver_errors: dict[str, str] = field(default_factory=dict)
     """The error of each receiver that has failed in this pass, by the name of its Secret.
 
     Such a receiver is not tried again, because one timeout for each Cluster would add up in a large fleet.
     """
     _health_checks: dict[str, list[HealthCheckRow]] = field(default_factory=dict)
+    """A cache of the MachineHealthChecks, which the Clusters of this pass share."""
 
     def __iter__(self) -> Iterator[Report]:
+        # The WorkflowTemplate of an earlier release passes no Clusters, and its service account may not read any.
         if not self.parameters.clusters:
-            return  # the WorkflowTemplate of an earlier release, whose account can read no Cluster
+            return
         namespace = self.parameters.workflow_namespace
         try:
             template = self.cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
@@ -78,15 +84,16 @@ class ClusterPass:
         except KubeError as error:
             yield failed(f"the runs in {namespace}", error)
             return
+
         for name in self.parameters.clusters:
             try:
-                for report in self._visit(name, self._settings(template, name), runs.get(name, [])):
+                for report in self._visit(name, self._default_settings(template, name), runs.get(name, [])):
                     yield replace(report, text=f"Cluster {name}: {report.text}")
             except (KubeError, Unreadable, BadInput) as error:
                 yield failed(f"Cluster {name}", error)
 
-    def _settings(self, template: Object, name: str) -> dict[str, str]:
-        """Return the parameters of a run without arguments."""
+    def _default_settings(self, template: Object, name: str) -> dict[str, str]:
+        """Return the parameters that a run for this Cluster gets if it is submitted without arguments."""
         namespace, _, cluster_name = name.partition("/")
         config_maps = config_maps_in(self.cluster, self.parameters.workflow_namespace)
         values = applied_values(template, namespace, cluster_name, config_maps)
@@ -107,9 +114,11 @@ class ClusterPass:
         if snapshot.cluster.deleting or not snapshot.cluster.control_plane_initialized:
             yield Report("is being created or deleted")
             return
+
         poll = _first_poll(snapshot, lease_state, parameters)
         record = with_missed_ending(self.cluster, parameters, stored, lease_state.outcome)
-        if runs or (record.request and record.ending is None):
+        has_unfinished_request = record.request and record.ending is None
+        if runs or has_unfinished_request:
             notice = notices.of_unfinished_runs(poll, runs, lease_state) if runs else None
             yield self._announce(poll, record, notice) if notice else Report("has a run")
         else:
@@ -119,11 +128,12 @@ class ClusterPass:
                 yield Report("a run or a stop came during this pass")
             elif record.waiting_since is None:
                 yield Report("has nothing to do")
-            elif may_start and self._start(poll, settings, record, lease_state):
+            elif may_start and self._start_run(poll, settings, record, lease_state):
                 yield Report(f"started {next_run_name(snapshot, record)}", is_news=True)
             else:
                 notice = notices.of_waiting_work(poll, record, lease_state)
                 yield self._announce(poll, record, notice) if notice else Report("has just changed")
+
         for finding in self.surroundings.expiries(poll):
             yield self._announce(poll, record, Notice(f"{finding.rule} {finding.key}", (finding,)))
 
@@ -131,20 +141,25 @@ class ClusterPass:
         """Store `after`, unless somebody else has changed the record. Return whether it is stored."""
         return after == change_record(self.cluster, parameters, lambda stored: after if stored == before else stored)
 
-    def _start(self, poll: Poll, settings: Mapping[str, str], record: RequestRecord, lease_state: LeaseState) -> bool:
+    def _start_run(
+        self, poll: Poll, settings: Mapping[str, str], record: RequestRecord, lease_state: LeaseState
+    ) -> bool:
         """Create the run that has been asked for, if its preflight would pass. Return whether it exists now."""
         arguments = arguments_of_next_run(poll, record, lease_state, self.parameters.starts)
         if arguments is None:
             return False
+
         snapshot = poll.snapshot
         namespace = self.parameters.workflow_namespace
-        as_the_run_sees_it = _first_poll(snapshot, lease_state, read_parameters({**settings, **arguments}))
-        if preflight(as_the_run_sees_it, lease_state, None, None).decision is not Decision.ROLL:
+        run_poll = _first_poll(snapshot, lease_state, read_parameters({**settings, **arguments}))
+        if preflight(run_poll, lease_state, newer_run=None, holder=None).decision is not Decision.ROLL:
             return False
+
         name = next_run_name(snapshot, record)
         target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
         body = run_workflow({"name": name}, namespace, target | arguments, self.parameters.instance_id)
         body["metadata"]["annotations"][SUBMITTED_BY] = BY_THE_BACKSTOP
+
         with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
             self.cluster.create(WORKFLOW, namespace, body)
         self._replace_record(poll.parameters, record, replace(record, started=name))
@@ -164,8 +179,8 @@ class ClusterPass:
         run = record.request.submission.name if record.request else ""
         key = f"{notice.topic} {record.waiting_since} {now:%F}"  # each day's reminder has an ID of its own
         message = backstop_message(poll, run, key, notice.findings, is_urgent=not notice.is_deliberate)
-        if problem := self._undeliverable.get(parameters.notify_secret) or receiver.send(message):
-            self._undeliverable[parameters.notify_secret] = problem
+        if problem := self._receiver_errors.get(parameters.notify_secret) or receiver.send(message):
+            self._receiver_errors[parameters.notify_secret] = problem
             return Report(f"notification not sent: {problem}; {report.text}", Exit.UNREACHABLE)
         change_record(self.cluster, parameters, lambda stored: _with_delivery(stored, notice, now))
         return report

@@ -1,6 +1,6 @@
-"""Read the expiry dates of a cluster's credentials. No credential is used.
+"""Read the expiry dates of a cluster's credentials, without connecting to anything.
 
-One that is missing or malformed has no date. `doctor` reports that, and so does a run that needs it.
+A missing or malformed credential is skipped. `capi-rollout doctor` reports it, and so does a run that needs it.
 """
 
 from collections.abc import Iterator, Mapping
@@ -22,20 +22,24 @@ from guards.talos.talosconfig import client_certificate
 def read_dates(
     talosconfigs: Mapping[str, bytes], kubeconfigs: Mapping[str, bytes], machines: Mapping[str, datetime]
 ) -> ExpiryDates:
-    """Return the expiry dates in these files, which are keyed by the name of their Secret."""
+    """Return the expiry dates in these files, which are keyed by the name of their Secret.
+
+    `machines` has the expiry dates of the Machines' certificates, which are passed through.
+    """
     talos_clients = {}
-    clients = {}
+    kubeconfig_clients = {}
     authorities = {}
     for secret, content in talosconfigs.items():
         with suppress(BadCredential, ValueError):
             talos_clients[secret] = from_pem(client_certificate(content)).end
+
     for secret, content in kubeconfigs.items():
         with suppress(Unusable, ValueError):
             authority, client = embedded_certificates(content)
             if client:
-                clients[secret] = from_pem(client).end
+                kubeconfig_clients[secret] = from_pem(client).end
             authorities[secret] = last_end(authority)  # during a rotation, the bundle still has the old CA
-    return ExpiryDates(talos_clients, clients, authorities, machines)
+    return ExpiryDates(talos_clients, kubeconfig_clients, authorities, machines)
 
 
 def mounted_expiries(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) -> Iterator[Finding]:
@@ -46,11 +50,13 @@ def mounted_expiries(talos_folder: Path, kubeconfig_folder: Path, poll: Poll) ->
     for machine in snapshot.machines:
         if machine.certificates_expire_at and not machine.deleting_since:
             machines[machine.name] = machine.certificates_expire_at
-    dates = read_dates(_files(talos_folder, key), _files(kubeconfig_folder, key), machines)
+
+    dates = read_dates(_read_secret_files(talos_folder, key), _read_secret_files(kubeconfig_folder, key), machines)
     return expiring(dates, poll.parameters, snapshot.server_time)
 
 
-def _files(folder: Path, key: str) -> dict[str, bytes]:
+def _read_secret_files(folder: Path, key: str) -> dict[str, bytes]:
+    """Return the content of `key` in each mounted Secret that has it, by the Secret's name."""
     files = {}
     for path in sorted(folder.glob(f"*/{key}")):
         with suppress(FileNotFoundError):  # kubelet is updating the mount

@@ -25,8 +25,10 @@ from guards.shared.naming import CLUSTER_LABEL
 
 
 def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters) -> Iterator[Report]:
+    """Start a run for each control plane whose latest change has none, and yield what was found or done."""
     if parameters.control_planes == (NO_CONTROL_PLANES,):
         return
+
     talos_defaults = [f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in parameters.namespaces]
     for entry in parameters.control_planes or talos_defaults:
         namespace, _, kind = entry.partition("/")
@@ -36,6 +38,7 @@ def start_lost_runs(cluster: ManagementCluster, clock: Clock, parameters: Backst
 def _check_namespace(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, namespace: str, kind: str
 ) -> Iterator[Report]:
+    """Check all control planes of one kind in one namespace."""
     adapters = registry.of_kind(kind)
     if not adapters:
         yield Report(f"{registry.unsupported(kind)}; next: capi-rollout export, and sync", Exit.CONTRACT)
@@ -45,16 +48,22 @@ def _check_namespace(
     except KubeError as error:
         yield failed(f"{kind}s in {namespace}", error)
         return
+
     if not generations:
         yield Report(f"no {kind} in namespace {namespace}")
     for generation in generations:
         if isinstance(generation, Malformed):
             yield failed("unreadable", generation)
-        elif (
-            _is_assigned_to_this_step(parameters, generation)
-            or judge(generation, False, clock.now()).need is Need.START
-        ):
+        elif _needs_checking(clock, parameters, generation):
             yield _check_control_plane(cluster, clock, parameters, generation)
+
+
+def _needs_checking(clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
+    """Return whether the control plane belongs to this step, or would need a run if it had none."""
+    if _is_assigned_to_this_step(parameters, generation):
+        return True
+    run_exists = False
+    return judge(generation, run_exists, clock.now()).need is Need.START
 
 
 def _is_assigned_to_this_step(parameters: BackstopParameters, generation: ControlPlaneGeneration) -> bool:
@@ -77,7 +86,8 @@ def _check_control_plane(
     try:
         if name in parameters.clusters and _is_recorded(cluster, generation):
             return Report(f"{generation} needs no further run")
-        decision = judge(generation, _run_exists(cluster, parameters.workflow_namespace, generation.run), clock.now())
+        run_exists = _run_exists(cluster, parameters.workflow_namespace, generation.run)
+        decision = judge(generation, run_exists, clock.now())
         return _act_on_decision(cluster, parameters, generation, decision)
     except (KubeError, Unreadable) as error:
         return failed(str(generation), error)
@@ -89,12 +99,14 @@ def _act_on_decision(
     generation: ControlPlaneGeneration,
     decision: StartDecision,
 ) -> Report:
+    """Create the missing run if the decision calls for it, and return the report."""
     namespace = parameters.workflow_namespace
     summary = f"{generation} {decision.why}"
     if decision.need is Need.UNKNOWN:
         return Report(f"{summary}; next: {cli_hint('submit', generation.cluster, generation.namespace)}", Exit.REFUSED)
     if decision.need is Need.NOTHING:
         return Report(summary)
+
     values = {
         "clusterName": generation.cluster,
         "clusterNamespace": generation.namespace,

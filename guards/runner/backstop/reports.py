@@ -7,7 +7,7 @@ from guards.flags import BadInput
 from guards.kube.errors import KubeError
 from guards.kube.lease.lock import Unreadable
 
-_ADVICE = {
+_ADVICE_BY_EXIT = {
     Exit.UNREACHABLE: "the next pass retries",
     Exit.FORBIDDEN: "next: kubectl apply -k overlay/management/capi-rollout",
 }
@@ -27,5 +27,5 @@ class Report:
 
 def failed(subject: str, error: KubeError | Unreadable | BadInput) -> Report:
     """Return the report of an error about `subject`, with advice on what happens or should be done next."""
-    advice = _ADVICE.get(error.exit)
+    advice = _ADVICE_BY_EXIT.get(error.exit)
     return Report(f"{subject}: {error}" + (f"; {advice}" if advice else ""), error.exit)

@@ -25,7 +25,7 @@ BUGS = (
     Bug("n-old-lists", DECIDE, "    if not snapshot.whole:\n", "    if False:\n", N + "test_success_is_reported_only_after_relisting_every_resource_kind"),
     Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "AFTER_UPDATE if scope in poll.run_state.updated else None", "None",
         N + "test_run_waits_ninety_seconds_after_an_in_place_update_before_completing"),
-    Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/stall.py", "poll.progress_timeout(scope) + settles", "poll.progress_timeout(scope)",
+    Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/stall.py", "poll.progress_timeout(scope) + settle_time", "poll.progress_timeout(scope)",
         N + "test_waiting_for_min_ready_seconds_does_not_time_out"),
     Bug("n-last-machine-unhealthy", PREFLIGHT, "<= counts.allowed and counts.unexplained_slots", "< 0 and counts.unexplained_slots",
         N + "test_preflight_does_not_treat_a_rollout_as_complete_while_its_last_machine_is_being_replaced"),

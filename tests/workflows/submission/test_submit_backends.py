@@ -60,7 +60,7 @@ def argo(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeArgoServ
     settings = {"SERVER": fake.url.removeprefix("http://"), "SECURE": "false", "BASE_HREF": "/ui/", "TOKEN": TOKEN}
     for name, value in settings.items():
         monkeypatch.setenv(f"ARGO_{name}", value)
-    monkeypatch.setattr("guards.runner.follower.LOOK", 0.01)
+    monkeypatch.setattr("guards.runner.follower.POLL_SECONDS", 0.01)
     yield fake
     fake.close()
     global_config.reset()
@@ -72,7 +72,7 @@ def server(request: pytest.FixtureRequest, folder: Path, monkeypatch: pytest.Mon
         return request.getfixturevalue("argo")
     api = request.getfixturevalue("api")
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", api.url)))
-    monkeypatch.setattr("guards.runner.follower.LOOK", 0.01)
+    monkeypatch.setattr("guards.runner.follower.POLL_SECONDS", 0.01)
     return api
 
 

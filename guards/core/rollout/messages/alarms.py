@@ -24,38 +24,44 @@ from guards.shared.naming import PATIENCE
 
 
 def alarms(poll: Poll) -> Iterator[Message]:
-    """Yield urgent notifications about problems that arise while the run waits, for example for an approval.
-
-    The problems are unavailable machines, budget violations and long stalls. During a rollout, they would make the run
-    fail or time out. A waiting run only reports them, because no machine can be removed while it waits.
-    """
-    check = commands.check_machines(poll)
+    """Yield every alarm that applies at this poll. The sender delivers each key only once."""
+    check_machines = commands.check_machines(poll)
     machines = living(poll.snapshot.machines)
     down = [machine for machine in machines if is_down(machine, poll) and _should_serve(machine, poll)]
     for machine in down:
         if machine.maintenance_marks:
             continue  # an operator has taken it down
         text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
-        yield urgent_message(poll, f"down {machine.uid} {_failed_on(machine)}", Finding("", text, remedies=(check,)))
-    exceeded = list(violations(poll))
-    if exceeded and (down or poll.snapshot.whole):  # a cached pool may hide a scale change
-        note = Finding("", "the run keeps waiting, and grants no permit")
-        causes = led_by(remedies(poll, active=True) or [check], [*exceeded, note])
-        yield urgent_message(poll, f"budget {max(map(_failed_on, down), default='')}", *causes)
+        key = f"down {machine.uid} {_failure_date(machine)}"
+        yield urgent_message(poll, key, Finding(rule="", text=text, remedies=(check_machines,)))
+
+    # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
+    budget_violations = list(violations(poll))
+    if budget_violations and (down or poll.snapshot.whole):
+        note = Finding(rule="", text="the run keeps waiting, and grants no permit")
+        causes = led_by(remedies(poll, active=True) or [check_machines], [*budget_violations, note])
+        last_failure_date = max(map(_failure_date, down), default="")
+        yield urgent_message(poll, f"budget {last_failure_date}", *causes)
+
     if not poll.run_state.waits and held_for(poll) >= PATIENCE:
-        since = poll.run_state.held_since
-        days = held_for(poll) // REMINDER
-        explain = commands.see_explain(poll)
-        reasons = [*exceeded, *budget_left(poll)] or outline(poll)
-        causes = led_by([*remedies(poll, active=True), explain], reasons)
-        yield urgent_message(poll, f"held {since} {days}", *causes, lead=held_lead(poll))
+        yield _stall_alarm(poll, budget_violations)
+
+
+def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
+    """Return the daily reminder for a run that stays held although it has no deliberate wait."""
+    days_held = held_for(poll) // REMINDER
+    key = f"held {poll.run_state.held_since} {days_held}"
+    reasons = [*budget_violations, *budget_left(poll)] or outline(poll)
+    causes = led_by([*remedies(poll, active=True), commands.see_explain(poll)], reasons)
+    return urgent_message(poll, key, *causes, lead=held_lead(poll))
 
 
 def _should_serve(machine: Machine, poll: Poll) -> bool:
+    """Return whether the machine is expected to be up: it is neither starting nor surplus."""
     return not may_be_starting(machine, poll) and machine.uid not in spare(poll)
 
 
-def _failed_on(machine: Machine) -> str:
+def _failure_date(machine: Machine) -> str:
     """Return the day on which the machine failed, as YYYY-MM-DD.
 
     The time of day is left out, so that a machine that fails repeatedly is reported only once a day.

@@ -12,7 +12,7 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import Purpose, Remedy, Risk
 
 COMPARE_CLOCKS = Remedy(
-    "compare the clocks of the management cluster (chronyc tracking, talosctl time)", "", Risk.NOTHING
+    "compare the clocks of the management cluster (chronyc tracking, talosctl time)", command="", loss=Risk.NOTHING
 )
 
 
@@ -25,20 +25,29 @@ def clock_findings(poll: Poll) -> Iterator[Finding]:
             f"and the run fails if it is still jumping at {run_state.jumping_since + JUMPING_LIMIT:%H:%M:%S} UTC"
         )
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
-    if early := dated_ahead(poll):
-        until = max(machine.ready_since or machine.created_at for machine in early)
-        text = f"the status of {names(early)} is dated in the future: timers wait until {until:%Y-%m-%d %H:%M:%S} UTC"
+
+    if future_dated := dated_ahead(poll):
+        until = max(machine.ready_since or machine.created_at for machine in future_dated)
+        effect = f"timers wait until {until:%Y-%m-%d %H:%M:%S} UTC"
+        text = f"the status of {names(future_dated)} is dated in the future: {effect}"
         yield Finding("clock", text, remedies=(COMPARE_CLOCKS,))
+
     yield from _prolonged_overrides(poll)
 
 
 def _prolonged_overrides(poll: Poll) -> Iterator[Finding]:
-    """Yield the overrides that may outlast their `--for`. A run never changes an override."""
+    """Yield a warning for each override that was made before the clock was set back.
+
+    Its expiry is an absolute time, so it now lasts longer than the operator asked for with `--for`. A run never changes
+    an override, so it can only warn.
+    """
     clock = poll.run_state.clock
     if clock.jumped_at is None or not clock.set_back:
         return
-    close = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)
+
+    close_gate = Remedy("close the gate", commands.cli(poll, "gate close"), Risk.NOTHING, purpose=Purpose.BRAKE)
     for override in gate_of(poll.snapshot).overrides:
-        if override.expires_at and (override.at is None or override.at <= clock.jumped_at + clock.set_back):
+        may_predate_jump = override.at is None or override.at <= clock.jumped_at + clock.set_back
+        if override.expires_at and may_predate_jump:
             text = f"its override may end {format_duration(clock.set_back)} late, because the clock was set back"
-            yield Finding("clock", text, f"{override.kind} {override.name}", remedies=(close,))
+            yield Finding("clock", text, subject=f"{override.kind} {override.name}", remedies=(close_gate,))

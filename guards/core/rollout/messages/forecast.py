@@ -18,50 +18,62 @@ from guards.shared.durations import format_duration
 from guards.shared.remedies import safe
 
 PER_MACHINE = timedelta(minutes=30)
+
+_DEADLINE_MARGIN = 1.5
+"""The factor by which a suggested deadline exceeds the estimate."""
 """The time assumed for a bare-metal machine while no run has measured one."""
 
 
 def past_the_deadline(
     poll: Poll, deadline: timedelta, used: timedelta, left: timedelta | None = None
 ) -> Iterator[Finding]:
-    """Warn if the rollout will outlast the deadline. A deadline of 0 is none.
+    """Warn if the rollout will outlast the deadline. A deadline of 0 means that there is no limit.
 
     `used` is the run's time so far, and `left` the caller's own estimate of the rest.
     """
     is_assumed = left is None and not any(poll.run_state.replacement_times.values())
-    left = _time_left(poll) if left is None else left
-    if poll.parameters.repair or not deadline or not left or used + left <= deadline:
+    left = _estimate_time_left(poll) if left is None else left
+    if poll.parameters.repair or not deadline:
         return
+    if not left or used + left <= deadline:
+        return
+
     total = used + left
-    about = format_duration(_rounded_up(total, timedelta(minutes=1)))
+    estimate = format_duration(_round_up(total, timedelta(minutes=1)))
     basis = f" at an assumed {format_duration(PER_MACHINE)} per machine" if is_assumed else ""
     effect = "stops until you submit another run" if poll.parameters.enforce else "continues unsupervised"
-    text = f"the rollout takes about {about}{basis}, but a run fails after {format_duration(deadline)}"
-    enough = format_duration(_rounded_up(1.5 * total, timedelta(hours=1)))
-    fix = safe(f"for new runs, set argo.deadline to {enough} in rollout.yaml, export and sync")
+    text = f"the rollout takes about {estimate}{basis}, but a run fails after {format_duration(deadline)}"
+
+    suggested_deadline = format_duration(_round_up(_DEADLINE_MARGIN * total, timedelta(hours=1)))
+    fix = safe(f"for new runs, set argo.deadline to {suggested_deadline} in rollout.yaml, export and sync")
     yield Finding("run-limit", f"{text}, and the rollout then {effect}", remedies=(fix,), key="deadline")
 
 
 def fills_the_workflow(poll: Poll, done: int) -> Iterator[Finding]:
-    """Warn if the Workflow has no room for the remaining hooks. It holds those of `done` machines already."""
+    """Warn if the Workflow object will reach its size limit before all hooks have run.
+
+    Argo records every hook's pod in the Workflow. `done` is the number of machines that the run has already replaced.
+    """
     pending = {pool: count for pool, count in _pending_counts(poll).items() if not pool.exempt}
     if poll.parameters.repair or not poll.parameters.enforce or not pending:
         return
-    sizes = {pool: bytes_per_machine(poll.parameters, key_of(pool)) for pool in pending}
-    room = ROOM - done * max(sizes.values())
-    fitting = 0
+
+    machine_bytes = {pool: bytes_per_machine(poll.parameters, key_of(pool)) for pool in pending}
+    free_bytes = ROOM - done * max(machine_bytes.values())
+    fitting_count = 0
     for pool, count in pending.items():
         # A full Workflow stops only a machine that needs hooks.
-        if count * sizes[pool] > room and has_machine_hooks(poll, key_of(pool)):
-            yield _no_room(fitting + max(room, 0) // sizes[pool], sum(pending.values()))
+        if count * machine_bytes[pool] > free_bytes and has_machine_hooks(poll, key_of(pool)):
+            fitting_count += max(free_bytes, 0) // machine_bytes[pool]
+            yield _size_warning(fitting_count, pending=sum(pending.values()))
             return
-        room -= count * sizes[pool]
-        fitting += count
+        free_bytes -= count * machine_bytes[pool]
+        fitting_count += count
 
 
-def _no_room(fitting: int, pending: int) -> Finding:
+def _size_warning(fitting_count: int, pending: int) -> Finding:
     text = (
-        f"a run's Workflow has room for the hooks and storage steps of about {fitting} of the {pending} machines "
+        f"a run's Workflow has room for the hooks and storage steps of about {fitting_count} of the {pending} machines "
         "that are left; the run then fails, and the gate holds the rest"
     )
     remedies = (
@@ -84,14 +96,17 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
     return counts
 
 
-def _time_left(poll: Poll) -> timedelta:
-    measured = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
-    typical = median_low(measured.values()) if measured else PER_MACHINE
-    times = {pool: count * measured.get(pool.reference, typical) for pool, count in _pending_counts(poll).items()}
+def _estimate_time_left(poll: Poll) -> timedelta:
+    """Estimate the rest of the rollout from the replacement times that have been measured."""
+    median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
+    default_time = median_low(median_by_pool.values()) if median_by_pool else PER_MACHINE
+    times = {
+        pool: count * median_by_pool.get(pool.reference, default_time) for pool, count in _pending_counts(poll).items()
+    }
     if poll.parameters.enforce:
         return total_time(poll, times)
     return max(times.values(), default=timedelta(0))  # without the gate, all pools roll at once
 
 
-def _rounded_up(time: timedelta, unit: timedelta) -> timedelta:
+def _round_up(time: timedelta, unit: timedelta) -> timedelta:
     return ceil(time / unit) * unit

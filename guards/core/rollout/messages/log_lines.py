@@ -19,8 +19,8 @@ def lines(verdict: Verdict) -> list[str | Finding]:
 
     Two polls that see the same state give the same lines.
     """
-    waiting = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the final status has its own line
-    return [*verdict.counts, *verdict.findings, *waiting]
+    status_lines = [f"  {verdict.sentence}"] if verdict.exit is None else []  # the final status has its own line
+    return [*verdict.counts, *verdict.findings, *status_lines]
 
 
 def weighted_progress(poll: Poll) -> tuple[int, int]:
@@ -30,9 +30,10 @@ def weighted_progress(poll: Poll) -> tuple[int, int]:
     therefore counts as MACHINE_WEIGHT units. For a finished machine, the units that its pods have added are subtracted.
     """
     done, total = progress(poll)
-    configured = poll.parameters.hooks
-    hook_pods = sum(len(hooks_of(configured, phase, parse_hooks(configured))) for phase in Phase)
-    return done * max(MACHINE_WEIGHT - MOST_PODS - hook_pods, 0), total * MACHINE_WEIGHT
+    hooks_json = poll.parameters.hooks
+    hook_pods = sum(len(hooks_of(hooks_json, phase, parse_hooks(hooks_json))) for phase in Phase)
+    finished_machine_weight = max(MACHINE_WEIGHT - MOST_PODS - hook_pods, 0)
+    return done * finished_machine_weight, total * MACHINE_WEIGHT
 
 
 def progress(poll: Poll) -> tuple[int, int]:

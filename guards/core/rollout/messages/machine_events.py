@@ -22,6 +22,7 @@ class Observed:
     scope: str
     pool: str | None
     reason: str = ""
+    """What the machine waits for, such as "no node yet". Empty if it is Ready or its state is unknown."""
     created: datetime | None = None
     """The Machine's creation time.
 
@@ -35,12 +36,12 @@ def observe(poll: Poll) -> dict[str, Observed]:
     available = seen_available(poll.snapshot)
     observations = {}
     for machine in sorted(poll.machines, key=lambda machine: machine.created_at):
-        state = State.READY if machine.uid in available else _state(machine, poll)
-        observations[machine.name] = _observation(machine, state, poll)
+        state = State.READY if machine.uid in available else _machine_state(machine, poll)
+        observations[machine.name] = _build_observation(machine, state, poll)
     return observations
 
 
-def _state(machine: Machine, poll: Poll) -> State:
+def _machine_state(machine: Machine, poll: Poll) -> State:
     if machine.deleting_since is not None:
         return State.DELETING
     if counts_as_ready(machine, poll):
@@ -50,14 +51,19 @@ def _state(machine: Machine, poll: Poll) -> State:
     return State.UNSEEN if explained_by_outage(machine, poll.run_state) else State.DOWN
 
 
-def _observation(machine: Machine, state: State, poll: Poll) -> Observed:
+def _build_observation(machine: Machine, state: State, poll: Poll) -> Observed:
     scope = str(machine.scope)
     if state is not State.READY:
-        return Observed(state, scope, machine.pool, "" if state is State.UNSEEN else waits_for(machine))
+        reason = "" if state is State.UNSEEN else waits_for(machine)
+        return Observed(state, scope, machine.pool, reason=reason)
     if not is_new(machine, poll) or machine.ready_since is None:
         return Observed(state, scope, machine.pool)
-    ahead = poll.snapshot.server_ahead
-    return Observed(state, scope, machine.pool, created=machine.created_at - ahead, ready=machine.ready_since - ahead)
+
+    # Convert the API server's timestamps to this pod's clock, which all other events use.
+    clock_offset = poll.snapshot.server_ahead
+    return Observed(
+        state, scope, machine.pool, created=machine.created_at - clock_offset, ready=machine.ready_since - clock_offset
+    )
 
 
 def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:
@@ -68,6 +74,7 @@ def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[
     if before is None:
         yield Started(at)
         before = {}
+
     for name, gone in before.items():
         if name not in after:
             yield MachineChanged(at, name, State.ABSENT, gone.scope, gone.pool)
@@ -76,14 +83,18 @@ def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[
 
 
 def _changes_of_machine(at: datetime, name: str, previous: Observed | None, current: Observed) -> Iterator[Event]:
-    if previous is None:  # an old machine that is Ready is no news
+    """Yield an event if the machine's state has changed, and another if it now waits for something else."""
+    # When a machine is first seen, report it unless it is Ready and older than the run.
+    if previous is None:
         has_changed = current.state is not State.READY or current.created is not None
     else:
         has_changed = current.state is not previous.state
+
     if has_changed:
         was_starting = previous is None or previous.state is State.STARTING
         times = (current.created, current.ready) if was_starting else (None, None)
         yield MachineChanged(at, name, current.state, current.scope, current.pool, *times)
+
     last_reason = previous.reason if previous and not has_changed else ""
     if current.reason != last_reason:
         yield Waiting(at, name, current.reason)
@@ -94,9 +105,18 @@ def replacement_events(poll: Poll, before: Records, after: Records) -> Iterator[
 
     Unused permits are reported by separate events.
     """
-    old = {record.name: record for record in before.replacements if record.departed_at}
-    new = {record.name: record for record in after.replacements if record.departed_at}
+    open_before = {record.name: record for record in before.replacements if record.departed_at}
+    open_after = {record.name: record for record in after.replacements if record.departed_at}
     latest = {record.name: record for record in tracked(poll).replacements}
-    for name in sorted(old.keys() ^ new.keys()):
-        record = new.get(name) or latest.get(name) or old[name]
-        yield ReplacementChanged(poll.now, name in new, name, record.pool, str(record.cause), record.successor)
+
+    for name in sorted(open_before.keys() ^ open_after.keys()):
+        record = open_after.get(name) or latest.get(name) or open_before[name]
+        has_opened = name in open_after
+        yield ReplacementChanged(
+            at=poll.now,
+            open=has_opened,
+            name=name,
+            pool=record.pool,
+            cause=str(record.cause),
+            successor=record.successor,
+        )

@@ -24,10 +24,16 @@ def is_at_rest(poll: Poll) -> bool:
     budget.
     """
     scopes = poll.scopes_with_pools
-    if not scopes or (Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes):
+    lacks_control_plane = Scope.CONTROL_PLANE in poll.scopes and Scope.CONTROL_PLANE not in scopes
+    if not scopes or lacks_control_plane:
         return False
-    outdated = any(is_outdated(poll.snapshot, pool) or awaits_topology(poll.snapshot, pool) for pool in poll.pools)
-    return not (outdated or has_work(poll) or poll.snapshot.cluster.deleting or any(control_plane_violations(poll)))
+
+    for pool in poll.pools:
+        if is_outdated(poll.snapshot, pool) or awaits_topology(poll.snapshot, pool):
+            return False
+    if has_work(poll) or poll.snapshot.cluster.deleting:
+        return False
+    return not any(control_plane_violations(poll))
 
 
 def has_failed(machine: Machine, poll: Poll) -> bool:

@@ -29,6 +29,7 @@ def budget_left(poll: Poll) -> Iterator[Finding]:
     """
     if poll.parameters.repair or has_repairs(poll):
         return
+
     for scope in poll.scopes:
         down = [machine for machine in poll.snapshot.machines_of(scope) if down_by_itself(machine, poll)]
         limit = budget_of(poll, scope)
@@ -48,9 +49,10 @@ def down_by_itself(machine: Machine, poll: Poll) -> bool:
         return False
     if machine.updating or _may_be_rebooting(machine, poll) or may_come_back(machine, poll):
         return False
-    newest = poll.snapshot.once(_newest_by_pool)
-    latest = not machine.outdated or machine.created_at == newest[machine.scope, machine.pool]
-    return not (latest and is_young(machine, poll))
+
+    newest_creation_times = poll.snapshot.once(_newest_by_pool)
+    is_current = not machine.outdated or machine.created_at == newest_creation_times[machine.scope, machine.pool]
+    return not (is_current and is_young(machine, poll))
 
 
 def may_come_back(machine: Machine, poll: Poll) -> bool:
@@ -59,13 +61,16 @@ def may_come_back(machine: Machine, poll: Poll) -> bool:
     It waits if the machine failed only recently, or if the pool has more machines than replicas and can spare it.
     Waiting is safe because the gate blocks removals meanwhile.
     """
-    recent = bool(machine.node) and unchanged_for(machine, poll) < poll.parameters.repair_after
-    return poll.parameters.enforce and (recent or machine.uid in spare(poll))
+    failed_recently = bool(machine.node) and unchanged_for(machine, poll) < poll.parameters.repair_after
+    return poll.parameters.enforce and (failed_recently or machine.uid in spare(poll))
 
 
 def _may_be_rebooting(machine: Machine, poll: Poll) -> bool:
-    ended = updated_at(machine)
-    return ended is not None and is_settling(machine, poll) and age(ended, poll) < poll.progress_timeout(machine.scope)
+    """Return whether the machine may be rebooting after a recent in-place update."""
+    update_ended_at = updated_at(machine)
+    if update_ended_at is None or not is_settling(machine, poll):
+        return False
+    return age(update_ended_at, poll) < poll.progress_timeout(machine.scope)
 
 
 def _newest_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], datetime]:

@@ -20,13 +20,13 @@ def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """
     for pool in snapshot.pools:
         if pool_key(pool.scope, pool.name) in parameters.exempt:
-            snapshot = _exempt(snapshot, pool)
+            snapshot = _apply_exemption(snapshot, pool)
         elif parameters.enforce and pool.scope is Scope.WORKERS:
-            snapshot = _by_strategy(snapshot, pool)
+            snapshot = _apply_strategy(snapshot, pool)
     return snapshot
 
 
-def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
+def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
     """Return the snapshot with an exempt pool removed or flagged, so that the gate's rules skip the pool.
 
     A MachineDeployment is removed, along with its machines. A control plane stays in the snapshot and is flagged as
@@ -44,7 +44,7 @@ def _exempt(snapshot: Snapshot, pool: Pool) -> Snapshot:
     )
 
 
-def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
+def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     """Return the snapshot with this worker pool marked if the run cannot roll it out because of its strategy.
 
     A pool with an unsupported strategy gets an explanation in `wrong_strategy`.
@@ -55,13 +55,15 @@ def _by_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:
     if pool.strategy.type != "OnDelete":
         wrong = "; ".join(finding.text for finding in strategy_of(pool))
         return snapshot if wrong == pool.wrong_strategy else _with_pool(snapshot, replace(pool, wrong_strategy=wrong))
-    outdated = {machine.uid for machine in snapshot.machines_in(pool) if machine.outdated}
-    if not outdated and not pool.unfinished:
+
+    outdated_uids = {machine.uid for machine in snapshot.machines_in(pool) if machine.outdated}
+    if not outdated_uids and not pool.unfinished:
         return snapshot
+
     sets = tuple(replace(machine_set, outdated=False) for machine_set in pool.sets)
-    snapshot = _with_pool(snapshot, replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated)))
+    snapshot = _with_pool(snapshot, replace(pool, unfinished=(), sets=sets, left_to_delete=len(outdated_uids)))
     machines = tuple(
-        replace(machine, outdated=()) if machine.uid in outdated else machine for machine in snapshot.machines
+        replace(machine, outdated=()) if machine.uid in outdated_uids else machine for machine in snapshot.machines
     )
     return replace(snapshot, machines=machines, notes=(*snapshot.notes, *left_to_delete(snapshot, pool.uid)))
 

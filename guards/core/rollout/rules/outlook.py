@@ -52,7 +52,7 @@ def has_work(poll: Poll) -> bool:
     This can be true even when all machines are up to date.
     """
     if poll.run_state.workflow.is_stopping and stop_reached(poll):
-        return True  # a held scale-down must not let it succeed
+        return True  # a stopped run must not succeed while a removal is still held
     return _has_due_hooks(poll) or any(poll.parameters.covers(turn.pool.scope) for turn in plan(poll))
 
 
@@ -90,26 +90,29 @@ def dead_end(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
         return stop_reached(poll)
     if poll.parameters.repair:
         return needs_an_operator(poll)
-    if refused := _impossible_retry(poll):
-        return refused
+    if retry_refusal := _impossible_retry(poll):
+        return retry_refusal
+
     turns = [turn for turn in plan(poll) if turn.pool.scope in poll.up_to(step) and turn.pool not in poll.parked]
-    first = turns[0] if turns else None
-    if first and first.hold and first.final:
-        is_postponed = traits(first.hold.rule).completes_machine and is_any_unavailable(poll)
+    next_turn = turns[0] if turns else None
+    if next_turn and next_turn.hold and next_turn.final:
+        # Some holds let the run finish the current replacement before they end it.
+        is_postponed = traits(next_turn.hold.rule).completes_machine and is_any_unavailable(poll)
         if not is_postponed:
-            ending = replace(first.hold, subject=str(first.pool))
+            ending = replace(next_turn.hold, subject=str(next_turn.pool))
             return after_a_commit(poll, ending) if ending.rule == "new-run" else ending
+
     if any(blocked_replicas(poll, pool) for pool in poll.pools):
         return next(needs_control_plane_run(poll), None)
-    return next(_repairs_of_another_run(poll, first), None)
+    return next(_repairs_of_another_run(poll, next_turn), None)
 
 
 def wrong_names(poll: Poll) -> Iterator[Finding]:
     """Refuse a retry of a machine that cannot be retried. The run would go on to wipe the healthy machines instead."""
-    retried = {record.successor for record in retried_records(poll)}
-    wrong = [name for name in poll.parameters.repair_machines if name not in retried]
-    if wrong and not poll.parameters.repair:
-        text = f"{few(wrong)} cannot be retried: only the outdated successor of an open replacement can"
+    retryable_names = {record.successor for record in retried_records(poll)}
+    invalid_names = [name for name in poll.parameters.repair_machines if name not in retryable_names]
+    if invalid_names and not poll.parameters.repair:
+        text = f"{few(invalid_names)} cannot be retried: only the outdated successor of an open replacement can"
         check = inspection("check the name, and that a commit has outdated the machine", commands.cli(poll, "status"))
         yield Finding("retry", text, remedies=(check, commands.see_explain(poll)))
 
@@ -119,6 +122,7 @@ def _impossible_retry(poll: Poll) -> Finding | None:
     records = retried_records(poll)
     if not records or is_any_unavailable(poll):
         return None
+
     reason = "Cluster API would remove another machine first, or could do so"
     for turn in plan(poll):
         if not any(is_named_retry(poll, turn.pool, removal) for removal in turn.removals):
@@ -129,28 +133,37 @@ def _impossible_retry(poll: Poll) -> Finding | None:
             reason = "Cluster API creates no successor until the control plane has its new version"
         else:
             return None
-    named = few(record.successor for record in records)
-    return Finding("retry", f"{named} cannot be retried: {reason}", remedies=retry_runs(poll, records))
+
+    successor_names = few(record.successor for record in records)
+    return Finding("retry", f"{successor_names} cannot be retried: {reason}", remedies=retry_runs(poll, records))
 
 
-def _repairs_of_another_run(poll: Poll, first: Turn | None) -> Iterator[Finding]:
-    """Ask for a new run if this one waits for a repair that it may not permit: by its scope, or after a commit."""
+def _repairs_of_another_run(poll: Poll, next_turn: Turn | None) -> Iterator[Finding]:
+    """Ask for a new run if this run waits for a repair that it may not permit itself.
+
+    That happens if the failed machine is outside the run's scope, or if its pool's template has changed during the run.
+    """
     for turn in plan(poll):
         if not turn.hold or turn.hold.rule not in ("scope", "new-run"):
             continue
         for removal in turn.removals:
-            if removal.machines and goes_first(poll, turn.pool, removal) and _waits_for_repair(poll, first, removal):
+            if (
+                removal.machines
+                and goes_first(poll, turn.pool, removal)
+                and _waits_for_repair(poll, next_turn, removal)
+            ):
                 run = new_run(commands.submit(poll, scope=Scope.ALL))
                 yield Finding("new-run", f"{removal} must be replaced first", turn.pool.reference, remedies=(run,))
 
 
-def _waits_for_repair(poll: Poll, first: Turn | None, repair: Removal) -> bool:
-    """Return whether the run waits for this repair. `first` is its next pool, or None if it has finished them all."""
-    if first is None:
+def _waits_for_repair(poll: Poll, next_turn: Turn | None, repair: Removal) -> bool:
+    """Return whether the run waits for this repair. `next_turn` is None if the run has finished all its pools."""
+    if next_turn is None:
         return is_retry(poll, repair)  # a run ends only once all replacements are closed
-    if first.waits and first.waits[0].urgent:
+    if next_turn.waits and next_turn.waits[0].urgent:
         return True
-    rule = first.hold.rule if first.hold else None
+
+    rule = next_turn.hold.rule if next_turn.hold else None
     if rule == "replacement":
         return is_retry(poll, repair)
     return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER

@@ -38,6 +38,7 @@ def refused_too_soon(poll: Poll, lease_state: LeaseState) -> Finding | None:
         return wait
     if poll.parameters.repair:
         return None  # it expects machines to be down
+
     down = [machine for machine in living(poll.machines) if counts_as_down(machine, poll)]
     deadline = poll.run_state.started_at + max(map(poll.progress_timeout, poll.scopes))
     if at_rest:
@@ -61,6 +62,7 @@ def _wait_for_status(poll: Poll) -> Finding | None:
     hidden = [machine for machine in poll.machines if is_hidden(machine)]
     if not hidden:
         return None
+
     started_at = poll.run_state.started_at
     if is_unreachable(poll.snapshot):
         until = (poll.run_state.outage_since or started_at) + OUTAGE_LIMIT
@@ -83,13 +85,16 @@ def _wait_for_budget(poll: Poll, lease_state: LeaseState, down: list[Machine], d
     """Return the wait for the end of a budget violation that a scale-up or reboots may explain."""
     if poll.now >= deadline or not any(violations(poll)):
         return None
+
     is_growing = all(_is_growing(counts, poll, lease_state) for counts in budgets(poll))
     if is_growing and not any(control_plane_violations(poll)) and not any(budget_left(poll)):
         return _wait_finding(poll, f"{names(down)} to start after a scale-up", deadline)
+
     if not all(_may_recover(counts, poll) for counts in budgets(poll)):
         return None
     downtimes = [unchanged_for(machine, poll) for machine in down if may_come_back(machine, poll)]
-    if downtimes:  # the wait is over once the last of them counts as broken
+    # Stop waiting once the machine that failed last has been down for `repairAfter`, and so counts as broken.
+    if downtimes:
         deadline = min(deadline, poll.now + (poll.parameters.repair_after - min(downtimes)))
     return _wait_finding(poll, f"{names(down)} to come back, as after a reboot", deadline)
 
@@ -100,10 +105,13 @@ def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
     `until` is on the pod's clock. It is shown without seconds, so that the text does not change at every poll.
     """
     shown_until = until + poll.snapshot.server_ahead + timedelta(minutes=1)
-    gate = "; the gate stays closed meanwhile" if poll.parameters.enforce else ""
-    offered = remedies(poll, active=True) if any(violations(poll)) else ()
-    runs = tuple(remedy for remedy in offered if remedy.ends_with_a_run and not remedy.is_last_resort)
-    return Finding("", f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate}", remedies=runs[:1])
+    gate_note = "; the gate stays closed meanwhile" if poll.parameters.enforce else ""
+
+    suggestions = remedies(poll, active=True) if any(violations(poll)) else ()
+    run_remedies = tuple(remedy for remedy in suggestions if remedy.ends_with_a_run and not remedy.is_last_resort)
+    return Finding(
+        "", f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate_note}", remedies=run_remedies[:1]
+    )
 
 
 def _may_recover(counts: Counts, poll: Poll) -> bool:
@@ -112,11 +120,16 @@ def _may_recover(counts: Counts, poll: Poll) -> bool:
     It can if they may just be rebooting, no permit is outstanding, and no more control-plane machines are down than the
     budget allows.
     """
-    if not poll.parameters.enforce or counted(poll) or any(is_open(poll.snapshot, pool) for pool in poll.pools):
+    if not poll.parameters.enforce or counted(poll):
         return False
-    lost = sum(machine.deleting_since is not None or not may_come_back(machine, poll) for machine in counts.not_ready)
+    if any(is_open(poll.snapshot, pool) for pool in poll.pools):
+        return False
+
+    lost_count = sum(
+        machine.deleting_since is not None or not may_come_back(machine, poll) for machine in counts.not_ready
+    )
     members_down = sum(counts_as_down(machine, poll) for machine in poll.snapshot.machines_of(Scope.CONTROL_PLANE))
-    return lost <= counts.allowed and members_down <= budget_of(poll, Scope.CONTROL_PLANE)
+    return lost_count <= counts.allowed and members_down <= budget_of(poll, Scope.CONTROL_PLANE)
 
 
 def _is_growing(counts: Counts, poll: Poll, lease_state: LeaseState) -> bool:
@@ -125,8 +138,14 @@ def _is_growing(counts: Counts, poll: Poll, lease_state: LeaseState) -> bool:
     That is the case if the budget is met once the added machines that are still starting are left out of the count.
     """
     pinned = lease_state.progress.pinned if lease_state.progress else {}
-    added = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
-    starting = sum(may_be_starting(machine, poll) for machine in counts.not_ready if machine.deleting_since is None)
-    if poll.parameters.enforce:  # nothing is removed meanwhile, so waiting is safe whatever has created them
-        added = starting
-    return len(counts.deleting) <= counts.allowed and len(counts.not_ready) - counts.allowed <= min(added, starting)
+    added_count = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
+    starting_count = sum(
+        may_be_starting(machine, poll) for machine in counts.not_ready if machine.deleting_since is None
+    )
+    # In enforce mode the gate stays closed during the wait, so every starting machine can be assumed to be an added
+    # one.
+    if poll.parameters.enforce:
+        added_count = starting_count
+
+    excess = len(counts.not_ready) - counts.allowed
+    return len(counts.deleting) <= counts.allowed and excess <= min(added_count, starting_count)

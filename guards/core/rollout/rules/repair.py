@@ -41,33 +41,41 @@ def _ends_the_run(hold: Finding) -> bool:
 
 def outages(poll: Poll) -> Iterator[Finding]:
     """Yield what ends a repair run at once, as a budget violation ends an ordinary one."""
-    members = counts_of(poll, Scope.CONTROL_PLANE)
-    if members.unexplained_slots > 1:
-        text = f"control-plane: {members.missing} of {members.slots} members are down, and a repair run allows one"
-        yield Finding("quorum", with_causes(text, members.not_ready), gist=text)
+    counts = counts_of(poll, Scope.CONTROL_PLANE)
+    if counts.unexplained_slots > 1:
+        text = f"control-plane: {counts.missing} of {counts.slots} members are down, and a repair run allows one"
+        yield Finding("quorum", with_causes(text, counts.not_ready), gist=text)
+
     failed = [machine for machine in living(others(poll.snapshot)) if _has_failed(poll, machine)]
     removed = [machine for machine in unpermitted(poll.snapshot) if not is_empty(poll, machine)]
-    if new := [machine for machine in (*failed, *removed) if machine.uid not in damage(poll)]:
-        text = f"{names(new)} became unavailable during the repair run"
-        yield Finding("repair", with_causes(text, new), gist=text)
+    if newly_down := [machine for machine in (*failed, *removed) if machine.uid not in damage(poll)]:
+        text = f"{names(newly_down)} became unavailable during the repair run"
+        yield Finding("repair", with_causes(text, newly_down), gist=text)
 
 
 def _has_failed(poll: Poll, machine: Machine) -> bool:
+    """Return whether a machine that may hold data is down, and is not merely starting."""
     milestone = poll.run_state.milestones.get(machine.uid)
     has_started = (milestone is not None and milestone.was_ready) or not may_be_starting(machine, poll)
-    return has_started and is_down(machine, poll) and not (is_ready(machine) or is_empty(poll, machine))
+    if not has_started or not is_down(machine, poll):
+        return False
+    return not is_ready(machine) and not is_empty(poll, machine)
 
 
 def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     """Return whether this is a repair run that can still remove an empty worker, which waits for no hook."""
     if not poll.parameters.repair:
         return False
+
     progress, limit = timeout(poll, step)
+    # Apply the progress timeout here. The step's own timeout does not run while it waits for hooks.
     if poll.now - progress.at >= limit:
-        return False  # the step would not time out, because it counts as waiting for the hooks
+        return False
+
     awaiting_hooks = {record.successor for record in open_replacements(poll) if record.pending}
     if any(machine.name in awaiting_hooks for machine in in_flight(poll)):
         return False  # the run waits for that machine first, and it may need its hooks to become available
+
     for turn in plan(poll):
         if turn.waits or (turn.hold and not traits(turn.hold.rule).awaits_controllers):
             continue
@@ -83,13 +91,15 @@ def needs_an_operator(poll: Poll) -> Finding | None:
         return None
     if deadlock := next((wait for wait in poll.run_state.waits if wait.rule == "deadlock"), None):
         return _with_remedies(poll, Finding(deadlock.rule, deadlock.reason))
+
     turns = [turn for turn in plan(poll) if poll.parameters.covers(turn.pool.scope)]
-    if any(_will_move(poll, turn) for turn in turns):
+    if any(_will_proceed_unaided(poll, turn) for turn in turns):
         return None
     if deletion := next(stuck_deletions(poll), None):
         return _with_remedies(poll, deletion)
     if _is_busy(poll):
         return None
+
     cause = next(_lasting_obstacles(poll, turns), None)
     return _with_remedies(poll, cause) if cause else None
 
@@ -104,58 +114,60 @@ def _is_busy(poll: Poll) -> bool:
     return bool(in_flight(poll))
 
 
-def _will_move(poll: Poll, turn: Turn) -> bool:
+def _will_proceed_unaided(poll: Poll, turn: Turn) -> bool:
     """Return whether the pool's removals are delayed only by something that ends without an operator."""
     if turn.waits:
-        return not any(_is_hopeless(poll, wait) for wait in turn.waits)
+        return not any(_needs_intervention(poll, wait) for wait in turn.waits)
     return turn.hold is not None and turn.hold.rule == "repair-after"
 
 
 def _lasting_obstacles(poll: Poll, turns: list[Turn]) -> Iterator[Finding]:
     """Yield what waiting will not end: first for the pending removals, then for the open replacements."""
     for turn in turns:
-        yield from (wait.finding for wait in turn.waits if _is_hopeless(poll, wait))
+        yield from (wait.finding for wait in turn.waits if _needs_intervention(poll, wait))
         if turn.hold and not turn.waits and _ends_the_run(turn.hold):
             yield replace(turn.hold, subject=turn.pool.reference)
     for record in open_replacements(poll):
-        yield from (wait.finding for wait in closing_waits_of(poll, record) if _is_hopeless(poll, wait))
+        yield from (wait.finding for wait in closing_waits_of(poll, record) if _needs_intervention(poll, wait))
 
 
-def _is_hopeless(poll: Poll, wait: Wait) -> bool:
+def _needs_intervention(poll: Poll, wait: Wait) -> bool:
     """Return whether the wait needs a person, or is for a check that may need a machine that is down.
 
     A check may also fail because storage is rebuilding, so each successor first gets `repairAfter` for that.
     """
     if wait.rule == "workload":
         return False  # a repair run does not wait for it
+
     arrivals = (record.available_at for record in open_replacements(poll) if record.available_at)
-    rebuilding = any(age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
+    may_be_rebuilding = any(age(arrival, poll) < poll.parameters.repair_after for arrival in arrivals)
     if is_failing(wait):
-        return bool(down_with_data(poll)) and not rebuilding
+        return bool(down_with_data(poll)) and not may_be_rebuilding
     return wait.urgent
 
 
 def _with_remedies(poll: Poll, cause: Finding) -> Finding:
-    """Add the ways out, except that of merely repeating this run."""
-    same_run = commands.submit_named(poll)
-    offered = [remedy for remedy in remedies(poll) if remedy.commands != (same_run,) or remedy.first]
-    offered += [remedy for remedy in cause.remedies if not remedy.only_starts_a_run or traits(cause.rule).ends_run]
+    """Return the cause with all remedies. Repeating this run is suggested only for after the cause has been fixed."""
+    repeat_command = commands.submit_named(poll)
+    suggestions = [remedy for remedy in remedies(poll) if remedy.commands != (repeat_command,) or remedy.first]
+    suggestions += [remedy for remedy in cause.remedies if not remedy.only_starts_a_run or traits(cause.rule).ends_run]
     if not _ends_the_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        offered.append(replace(rerun(same_run, "repeat the repair run once the cause is fixed"), loss=loss))
-    return replace(cause, remedies=tuple(offered))
+        suggestions.append(replace(rerun(repeat_command, "repeat the repair run once the cause is fixed"), loss=loss))
+    return replace(cause, remedies=tuple(suggestions))
 
 
 def what_comes_next(poll: Poll) -> Finding:
     """Return the state in which a repair run leaves the cluster, and the next step."""
     down = [machine for machine in living(others(poll.snapshot)) if machine.uid in damage(poll)]
-    covered = all(poll.parameters.covers(machine.scope) for machine in down)
-    reason = "no removal is pending" if covered else "no removal is pending in the scope of this run"
+    all_in_scope = all(poll.parameters.covers(machine.scope) for machine in down)
+    reason = "no removal is pending" if all_in_scope else "no removal is pending in the scope of this run"
     state = f"{are(down)} still down, and {reason}" if down else "nothing is left to repair"
-    ordinary = next_run(poll)
-    offered: tuple[Remedy, ...] = remedies(poll) if down else ()
-    if plan(ordinary) and not is_over_budget(poll):
+
+    ordinary_poll = next_run(poll)
+    suggestions: tuple[Remedy, ...] = remedies(poll) if down else ()
+    if plan(ordinary_poll) and not is_over_budget(poll):
         # A repair run that found nothing to do has not acknowledged an earlier failure.
-        submit = commands.submit(ordinary, acknowledge=bool(down))
-        offered += (new_run(submit, text="continue the rollout"),)
-    return Finding("repair", state, remedies=offered)
+        submit = commands.submit(ordinary_poll, acknowledge=bool(down))
+        suggestions += (new_run(submit, text="continue the rollout"),)
+    return Finding("repair", state, remedies=suggestions)

@@ -2,6 +2,8 @@
 
 Preflight asks this when it finds no outdated machine. With evidence of scaling, it succeeds at once. Without it,
 preflight waits for the missing machines, because one poll often cannot tell the two cases apart.
+
+A "pin" is a pool's generation and replicas as a run has recorded them. The Lease keeps those of the last run.
 """
 
 from guards.core.lease_state import LeaseState
@@ -15,9 +17,13 @@ from guards.parameters import Scope
 
 def is_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether a change of replicas explains every machine that is missing, starting or surplus."""
-    uneven = [pool for pool in poll.pools if _shortfall(poll, pool) or len(_machines(poll, pool)) != pool.replicas]
-    explained = all(not _shortfall(poll, pool) or _has_grown(poll, pool, lease_state) for pool in uneven)
-    return bool(uneven) and explained and not is_unreachable(poll.snapshot)
+    uneven_pools = [
+        pool for pool in poll.pools if _count_shortfall(poll, pool) or len(_machines(poll, pool)) != pool.replicas
+    ]
+    all_explained = all(
+        not _count_shortfall(poll, pool) or _has_grown(poll, pool, lease_state) for pool in uneven_pools
+    )
+    return bool(uneven_pools) and all_explained and not is_unreachable(poll.snapshot)
 
 
 def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
@@ -26,10 +32,12 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     It waits as long as a scale-up could explain the missing machines, but no longer than the run's progress timeout.
     """
     for scope in poll.scopes:
-        short = [pool for pool in poll.snapshot.pools_of(scope) if _shortfall(poll, pool)]
-        lost = sum(_shortfall(poll, pool) for pool in short if _cannot_have_grown(poll, pool, lease_state))
-        late = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
-        if short and (late or lost > budget_of(poll, scope)):
+        short_pools = [pool for pool in poll.snapshot.pools_of(scope) if _count_shortfall(poll, pool)]
+        lost_count = sum(
+            _count_shortfall(poll, pool) for pool in short_pools if _cannot_have_grown(poll, pool, lease_state)
+        )
+        has_timed_out = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
+        if short_pools and (has_timed_out or lost_count > budget_of(poll, scope)):
             return False
     return True
 
@@ -41,25 +49,29 @@ def _has_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """
     if _cannot_have_grown(poll, pool, lease_state):
         return False
-    shortfall = _shortfall(poll, pool)
-    last = _pin_of_last_run(pool, lease_state)
+
+    shortfall = _count_shortfall(poll, pool)
+    last_pin = _pin_of_last_run(pool, lease_state)
     available = pool.replicas - shortfall
-    if last and pool.generation == last.generation + 1 and pool.replicas > last.replicas:
-        return available >= filled(last)
+    # If the only change since the last run raised `replicas`, all the earlier machines must still be available.
+    if last_pin and pool.generation == last_pin.generation + 1 and pool.replicas > last_pin.replicas:
+        return available >= filled(last_pin)
     if _has_yet_to_start(poll, pool):
         return True
-    was_complete = last is not None and filled(last) >= pool.replicas
+
+    was_complete = last_pin is not None and filled(last_pin) >= pool.replicas
     never_resized = any(
         machine_set.generation == 1 and machine_set.replicas == pool.replicas for machine_set in pool.sets
     )
-    # A rollout takes one machine of a pool at a time, and a failed one leaves few of them available.
+    # Otherwise guess from the numbers. A healthy rollout lacks only one machine, and a failed rollout tends to leave
+    # few available. Several missing machines in a mostly available pool therefore suggest a scale-up.
     return 1 < shortfall < available and not (was_complete or never_resized)
 
 
 def _cannot_have_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
     """Return whether the pool's state rules out a scale-up as the reason for its missing machines."""
     machines = _machines(poll, pool)
-    last = _pin_of_last_run(pool, lease_state)
+    last_pin = _pin_of_last_run(pool, lease_state)
     living = [machine for machine in machines if machine.deleting_since is None]
     if len(living) < min(len(machines), pool.replicas):
         return True  # a machine that the pool needs is being deleted
@@ -67,7 +79,9 @@ def _cannot_have_grown(poll: Poll, pool: Pool, lease_state: LeaseState) -> bool:
         return True  # an old machine is down
     if pool.scope is Scope.CONTROL_PLANE and pool.generation > 1 and not any(map(is_available, machines)):
         return True  # only a new cluster's control plane grows from zero
-    return last is not None and last.generation == pool.generation and not last.unfilled
+
+    # An unchanged spec rules out a scale-up, unless the last run already saw one in progress.
+    return last_pin is not None and last_pin.generation == pool.generation and not last_pin.unfilled
 
 
 def _has_yet_to_start(poll: Poll, pool: Pool) -> bool:
@@ -87,7 +101,7 @@ def _pin_of_last_run(pool: Pool, lease_state: LeaseState) -> Pin | None:
     return lease_state.progress.pinned.get(pool.uid) if lease_state.progress else None
 
 
-def _shortfall(poll: Poll, pool: Pool) -> int:
+def _count_shortfall(poll: Poll, pool: Pool) -> int:
     """Count the pool's replicas that have no available machine."""
     return max(0, pool.replicas - sum(map(is_available, _machines(poll, pool))))
 

@@ -28,9 +28,11 @@ def stop_reached(poll: Poll) -> Finding | None:
     """
     if replacements_to_finish(poll) or counted(poll) or has_running_hooks(poll):
         return None
-    unfinished = [pool.name for pool in poll.pools if removals(poll, pool)]
-    if not unfinished:
+
+    unfinished_pools = [pool.name for pool in poll.pools if removals(poll, pool)]
+    if not unfinished_pools:
         return None
-    gist = f"the run was stopped between two machines, so the rollout of {few(unfinished)} stays held"
+
+    gist = f"the run was stopped between two machines, so the rollout of {few(unfinished_pools)} stays held"
     text = "; ".join((gist, *unused_preparations(poll.run_state.preparations)))
     return Finding("stopped", text, remedies=(new_run(commands.submit(poll), text=CONTINUE),), gist=gist)

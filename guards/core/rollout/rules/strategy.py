@@ -54,49 +54,51 @@ def strategy_of(pool: Pool) -> Iterator[Finding]:
             "strategy",
             f"rollout strategy is {pool.strategy.type}, must be RollingUpdate "
             f"({pool.strategy.type} replaces nothing by itself)",
-            pool.reference,
-            ("type",),
-            (safe("set the strategy to RollingUpdate in git"),),
+            subject=pool.reference,
+            field=("type",),
+            remedies=(safe("set the strategy to RollingUpdate in git"),),
         )
     else:
-        check = _control_plane_strategy if pool.scope is Scope.CONTROL_PLANE else _workers_strategy
+        check = _check_control_plane if pool.scope is Scope.CONTROL_PLANE else _check_workers
         yield from check(pool)
 
 
-def _control_plane_strategy(pool: Pool) -> Iterator[Finding]:
+def _check_control_plane(pool: Pool) -> Iterator[Finding]:
     surge = pool.strategy.max_surge
     if pool.replicas > 1 and (surge not in (0, "0") or isinstance(surge, bool)):  # no value suits a single machine
         yield Finding(
             "max-surge",
-            f"maxSurge is {_describe_value(surge, 1)}, must be 0 (there is no spare machine)",
-            pool.reference,
-            MAX_SURGE,
-            (_NO_SURGE,),
+            f"maxSurge is {_describe_value(surge, default=1)}, must be 0 (there is no spare machine)",
+            subject=pool.reference,
+            field=MAX_SURGE,
+            remedies=(_NO_SURGE,),
         )
 
 
-def _workers_strategy(pool: Pool) -> Iterator[Finding]:
-    surge = resolve(pool.strategy.max_surge, pool.replicas, 1, up=True)
-    unavailable = resolve(pool.strategy.max_unavailable, pool.replicas, 0, up=False)
+def _check_workers(pool: Pool) -> Iterator[Finding]:
+    surge = resolve(pool.strategy.max_surge, pool.replicas, default=1, up=True)
+    unavailable = resolve(pool.strategy.max_unavailable, pool.replicas, default=0, up=False)
     if surge == 0 and unavailable == 0:
         unavailable = 1  # as Cluster API does: with both at zero, the rollout could not progress
+
     if surge != 0:
         yield Finding(
             "max-surge",
-            f"maxSurge is {_describe_value(pool.strategy.max_surge, 1)}{_describe_count(surge, pool)}, "
+            f"maxSurge is {_describe_value(pool.strategy.max_surge, default=1)}{_describe_count(surge, pool)}, "
             "must be 0 (there is no spare machine)",
-            pool.reference,
-            MAX_SURGE,
-            (_NO_SURGE,),
+            subject=pool.reference,
+            field=MAX_SURGE,
+            remedies=(_NO_SURGE,),
         )
+
     if unavailable != 1:
         yield Finding(
             "max-unavailable",
-            f"maxUnavailable is {_describe_value(pool.strategy.max_unavailable, 0)}"
+            f"maxUnavailable is {_describe_value(pool.strategy.max_unavailable, default=0)}"
             f"{_describe_count(unavailable, pool)}, must be 1",
-            pool.reference,
-            MAX_UNAVAILABLE,
-            (safe("set maxUnavailable to 1 in git"),),
+            subject=pool.reference,
+            field=MAX_UNAVAILABLE,
+            remedies=(safe("set maxUnavailable to 1 in git"),),
         )
 
 
@@ -110,20 +112,19 @@ def size_of(pool: Pool, *, allow_two: bool) -> Iterator[Finding]:
     if pool.replicas < 2:
         text = f"{problem}: a single machine needs a spare to be replaced"
         workers = safe("to roll out only the workers, submit with --scope workers")
-        yield Finding("control-plane-size", text, pool.reference, remedies=(workers,))
+        yield Finding("control-plane-size", text, subject=pool.reference, remedies=(workers,))
     elif pool.replicas == 2 and not allow_two:
         text = f"{problem}: etcd cannot tolerate a failure during the rollout"
+        scale_up = safe("scale the control plane to 3")
         allow = Remedy("submit with --allow-two-control-planes if you accept that", loss=Risk.QUORUM)
-        yield Finding(
-            "control-plane-size", text, pool.reference, remedies=(safe("scale the control plane to 3"), allow)
-        )
+        yield Finding("control-plane-size", text, subject=pool.reference, remedies=(scale_up, allow))
 
 
-def in_parallel(deployments: list[str], are: str, allowed: int) -> Finding:
-    """Return the finding for MachineDeployments that would roll at once. `are` is a phrase such as "are outdated"."""
+def in_parallel(deployments: list[str], state: str, allowed: int) -> Finding:
+    """Return the finding for MachineDeployments that would roll at once. `state` is a phrase like "are outdated"."""
     return Finding(
         "parallel-deployments",
-        f"{len(deployments)} MachineDeployments {are} ({', '.join(deployments)}) and would roll in parallel, "
+        f"{len(deployments)} MachineDeployments {state} ({', '.join(deployments)}) and would roll in parallel, "
         f"{allowed} allowed",
         remedies=(safe("change one per commit"),),
     )

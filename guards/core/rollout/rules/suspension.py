@@ -46,12 +46,16 @@ def suspension(poll: Poll, step: Scope) -> Wait | None:
     waits = only_waits(poll, step)
     if not waits or not _may_suspend(poll, step):
         return None
-    until_resumed = [wait for wait in waits if wait.suspends and wait.until is None]
-    if until_resumed:
-        if until_resumed[0] is waits[0]:
+
+    # A wait without an end time, such as an approval, lasts until an operator resumes the Workflow.
+    manual_waits = [wait for wait in waits if wait.suspends and wait.until is None]
+    if manual_waits:
+        if manual_waits[0] is waits[0]:
             return waits[0]
         waits = ()  # the pod stays, to ask the operator as soon as the earlier waits have ended
-    if poll.run_state.held_since and held_for(poll) < PATIENCE and any(map(is_evaluated, waits)):
+
+    is_newly_held = poll.run_state.held_since and held_for(poll) < PATIENCE
+    if is_newly_held and any(map(is_evaluated, waits)):
         return None  # only a running pod can see whether the check recovers or needs an operator
     if poll.run_state.suspensions >= MAX_SUSPENSIONS:
         return None
@@ -65,7 +69,7 @@ def _may_suspend(poll: Poll, step: Scope) -> bool:
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
     if not (work_left(poll, poll.up_to(step)) or unclosed(poll, step) or is_silent(poll)):
-        return False  # the step is about to end, so the wait would end at once; the next step asks
+        return False  # this step is about to end, so it leaves the suspension to the next step
     if any(due_hooks(poll, step)) or has_running_hooks(poll):
         return False
     if _is_about_to_repair(poll, step):
@@ -75,7 +79,7 @@ def _may_suspend(poll: Poll, step: Scope) -> bool:
 
 def _timed_suspension(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
     """Return the first wait that has a known end, and is long enough to be worth a suspension."""
-    if any(current.record and not current.finished for current in poll.run_state.rounds):
+    if any(round_.record and not round_.finished for round_ in poll.run_state.rounds):
         return None  # the soak time or the checks of that round come first
     earliest_end = poll.snapshot.server_time + SHORTEST_SUSPENSION
     for wait in waits:
@@ -91,7 +95,8 @@ def _is_about_to_repair(poll: Poll, step: Scope) -> bool:
     back to this step, which would start them over.
     """
     for turn in plan(poll):
-        if not turn.waits or any(wait.key != ROUTINE for wait in turn.waits):
+        has_only_routine_waits = bool(turn.waits) and all(wait.key == ROUTINE for wait in turn.waits)
+        if not has_only_routine_waits:
             continue
         for removal in turn.removals:
             if removal.only_unavailable and is_in_step(poll, step, turn.pool, removal):
@@ -107,16 +112,26 @@ def blocks_the_fleet(poll: Poll, step: Scope) -> Wait | None:
     such as a soak time or a check's `stableFor`.
     """
     waits = only_waits(poll, step)
+    cause = next(iter(_blocking_waits(poll, waits)), None)
+    if cause is None or not poll.run_state.workflow.has_slot or held_for(poll) < PATIENCE:
+        return None
+
+    # A cluster keeps its slot while any of its machines is down or missing.
+    is_any_down = any(
+        not is_available(machine) and machine.uid not in spare(poll) for machine in poll.snapshot.machines
+    )
+    if is_any_down or any(blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
+        return None
+
+    until = poll.snapshot.server_time + min(held_for(poll) / 4, LONGEST_RECHECK)
+    return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
+
+
+def _blocking_waits(poll: Poll, waits: tuple[Wait, ...]) -> list[Wait]:
+    """Return the waits that may last indefinitely, in the order in which they are preferred as the reported cause."""
     causes = [wait for wait in waits if is_precondition(wait) or (wait.rule == "hook" and wait.urgent)]
     causes += [wait for wait in waits if is_failing(wait)]
     causes += restarted(poll, waits)
     causes += [wait for wait in waits if lacks_heartbeat(wait)]
     causes += [wait for wait in waits if wait.rule == "maintenance" or is_unreadable(wait)]
-    cause = next(iter(causes), None)
-    if cause is None or not poll.run_state.workflow.has_slot or held_for(poll) < PATIENCE:
-        return None
-    down = any(not is_available(machine) and machine.uid not in spare(poll) for machine in poll.snapshot.machines)
-    if down or any(blocked_replicas(poll, pool) for pool in poll.snapshot.pools):
-        return None
-    until = poll.snapshot.server_time + min(held_for(poll) / 4, LONGEST_RECHECK)
-    return replace(cause, reason=f"{cause.reason}; the run gives up its slot", until=until, suspends=True)
+    return causes

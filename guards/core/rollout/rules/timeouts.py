@@ -25,29 +25,35 @@ from guards.shared.remedies import rerun
 
 
 def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Finding, ...]:
-    """Return the causes if the step has timed out. Empty if it may keep waiting."""
+    """Return the causes if the step has timed out. Empty if it may keep waiting.
+
+    `remaining` describes the work that is left, for the message.
+    """
     deadline = poll.parameters.deadline
     if deadline and active_time(poll) >= deadline:
         gist = f"{scope}: the run has been active for {format_duration(deadline)}, which is argo.deadline"
         text = f"{gist}; waiting for {'; '.join(remaining) or 'stability'}"
-        return (Finding("", text, remedies=(rerun(submit(poll, acknowledge=True)),), gist=gist),)
+        return (Finding(rule="", text=text, remedies=(rerun(submit(poll, acknowledge=True)),), gist=gist),)
+
     progress, limit = timeout(poll, scope)
     if poll.now - progress.at < limit or may_still_retry(poll) or poll.run_state.waiting_since:
         return ()
     if is_catching_up(poll, limit):
         return ()
-    waiting = "; ".join([*map(str, _pauses_and_loops(poll, awaited(poll, scope))), *remaining]) or "stability"
+
+    obstacles = _pauses_and_loops(poll, awaited(poll, scope))
+    waiting_for = "; ".join([*map(str, obstacles), *remaining]) or "stability"
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {progress.what} at {progress.at:%H:%M:%S} UTC)"
-    stalled = Finding(
-        "", f"{gist}, waiting for {waiting}", remedies=remedies(poll) or (check_machines(poll),), gist=gist
-    )
+    suggestions = remedies(poll) or (check_machines(poll),)
+    stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggestions, gist=gist)
+
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
-    next_run = replace(poll, parameters=poll.parameters.model_copy(update={"acknowledge": True}))
-    details = (*gate_findings(next_run), *deletion_findings(poll), *update_findings(poll))
+    acknowledged_poll = replace(poll, parameters=poll.parameters.model_copy(update={"acknowledge": True}))
+    details = (*gate_findings(acknowledged_poll), *deletion_findings(poll), *update_findings(poll))
     return stalled, *(finding for finding in details if finding.rule != "deadlock")
 
 
-def _pauses(poll: Poll) -> list[Finding]:
+def _pause_findings(poll: Poll) -> list[Finding]:
     """Return one finding that names the paused objects for which the run is waiting. Empty if there are none.
 
     A workers-only run also waits for a paused control plane, so that is included.
@@ -59,10 +65,10 @@ def _pauses(poll: Poll) -> list[Finding]:
 
 def _pauses_and_loops(poll: Poll, scopes: tuple[Scope, ...]) -> list[Finding | str]:
     """Return further causes to list in a timeout message: paused objects, and pools whose new machines keep failing."""
-    causes: list[Finding | str] = [*_pauses(poll)]
+    causes: list[Finding | str] = [*_pause_findings(poll)]
     for scope in scopes:
         for pool in poll.snapshot.pools_of(scope):
-            count = lost(poll, pool)
-            if count > RETRIES:
-                causes.append(f"a stable replacement in {pool} ({count} in a row were lost)")
+            lost_count = lost(poll, pool)
+            if lost_count > RETRIES:
+                causes.append(f"a stable replacement in {pool} ({lost_count} in a row were lost)")
     return causes

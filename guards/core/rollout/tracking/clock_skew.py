@@ -23,29 +23,33 @@ CALM_LOOKS = 3
 CALM_PERIOD = timedelta(seconds=60)
 """How long the API server's clock must go without a jump to count as stable again.
 
-This period must also include at least CALM_LOOKS polls.
+This period must also include at least `CALM_LOOKS` polls.
 """
 JUMPING_LIMIT = timedelta(minutes=10)
+"""How long the clock may keep jumping before the run fails."""
 BOOTS_KEPT = 8
+"""The number of hosts whose boot time is remembered."""
 
 
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
     run_state = poll.run_state
-    ahead = poll.snapshot.server_ahead
-    jump = _jump_since_earlier_pod(poll) if run_state.server_ahead is None else ahead - run_state.server_ahead
+    clock_offset = poll.snapshot.server_ahead
+    jump = _jump_since_earlier_pod(poll) if run_state.server_ahead is None else clock_offset - run_state.server_ahead
     if abs(jump) > LARGEST_SKEW:
         return _record_jump(poll, jump)
     if run_state.server_ahead is None:
-        return _at_first_poll(poll)
+        return _initialize_clock(poll)
     if run_state.jumping_since is None:
         return run_state
-    calm = longer(run_state.calm, poll.now)
-    is_stable_again = calm.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
-    return replace(run_state, calm=calm, jumping_since=None if is_stable_again else run_state.jumping_since)
+
+    stable_polls = longer(run_state.calm, poll.now)
+    is_stable_again = stable_polls.lasted(poll.now, CALM_LOOKS, CALM_PERIOD)
+    return replace(run_state, calm=stable_polls, jumping_since=None if is_stable_again else run_state.jumping_since)
 
 
 def _boot_of_this_host(poll: Poll) -> dict[str, datetime]:
+    """Return the boot time of this pod's host on the API server's clock, keyed by boot ID. Empty if it is unknown."""
     boot = poll.snapshot.boot
     return {boot.id: boot.at + poll.snapshot.server_ahead} if boot else {}
 
@@ -60,26 +64,31 @@ def _jump_since_earlier_pod(poll: Poll) -> timedelta:
 
 
 def _record_jump(poll: Poll, jump: timedelta) -> RunState:
+    """Return the run state after a jump. `jump` is negative if the clock was set back."""
     run_state = poll.run_state
     snapshot = poll.snapshot
-    earlier = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
-    clock = ClockRecord(_boot_of_this_host(poll), snapshot.server_time, max(earlier - jump, timedelta(0)))
+    earlier_set_back = run_state.clock.set_back if run_state.jumping_since else timedelta(0)
+    set_back = max(earlier_set_back - jump, timedelta(0))
+    clock = ClockRecord(boots=_boot_of_this_host(poll), jumped_at=snapshot.server_time, set_back=set_back)
     since = run_state.jumping_since or poll.now
     return replace(
         run_state, server_ahead=snapshot.server_ahead, ages_since=poll.now, jumping_since=since, calm=None, clock=clock
     )
 
 
-def _at_first_poll(poll: Poll) -> RunState:
-    """Take this pod's baselines, and keep counting ages from a jump that an earlier pod or run has seen."""
+def _initialize_clock(poll: Poll) -> RunState:
+    """Record the clock's offset at a pod's first poll. Ages still count from any jump that an earlier pod saw."""
     run_state = poll.run_state
-    ahead = poll.snapshot.server_ahead
+    clock_offset = poll.snapshot.server_ahead
+
     this_boot = _boot_of_this_host(poll)
-    other_boots = [entry for entry in run_state.clock.boots.items() if entry[0] not in this_boot]
-    clock = replace(run_state.clock, boots=dict([*other_boots, *this_boot.items()][-BOOTS_KEPT:]))
-    inherited = min(clock.jumped_at - ahead, poll.now) if clock.jumped_at else None
-    ages_since = max(filter(None, (run_state.ages_since, inherited)), default=None)
-    return replace(run_state, server_ahead=ahead, ages_since=ages_since, clock=clock)
+    boots = [(boot_id, time) for boot_id, time in run_state.clock.boots.items() if boot_id not in this_boot]
+    boots += this_boot.items()
+    clock = replace(run_state.clock, boots=dict(boots[-BOOTS_KEPT:]))
+
+    inherited_jump_at = min(clock.jumped_at - clock_offset, poll.now) if clock.jumped_at else None
+    ages_since = max(filter(None, (run_state.ages_since, inherited_jump_at)), default=None)
+    return replace(run_state, server_ahead=clock_offset, ages_since=ages_since, clock=clock)
 
 
 def dated_ahead(poll: Poll) -> list[Machine]:

@@ -31,8 +31,8 @@ def outdated(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
 
 def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
     """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    changing = any(machine.updating for machine in snapshot.machines_in(pool))
-    return bool(pool.unfinished or pool.unknown or changing or outdated(snapshot, pool))
+    is_updating = any(machine.updating for machine in snapshot.machines_in(pool))
+    return bool(pool.unfinished or pool.unknown or is_updating or outdated(snapshot, pool))
 
 
 def awaits_topology(snapshot: Snapshot, pool: Pool) -> str:
@@ -48,9 +48,10 @@ def unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool
     """
     scopes = tuple(scopes)
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_of(scope)]
+
     causes = snapshot.once(_reasons_by_pool)
     pools = [pool for pool in order or snapshot.pools if pool.scope in scopes and causes[pool.scope, pool.name]]
-    for pool in _stuck_first(snapshot, pools):
+    for pool in _sort_stuck_first(snapshot, pools):
         details = list(causes[pool.scope, pool.name])
         if cause := blocker(snapshot, pool):
             details.append(f"blocked: {cause}")
@@ -58,7 +59,7 @@ def unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool
     return reasons
 
 
-def _stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
+def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
     """Put the pools that lack a machine before those that only await their turn, because long messages are cut.
 
     Among them the control plane leads, since workers wait for it, and then the pool that has stood still the longest.
@@ -73,6 +74,7 @@ def _stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
             under_way.append(pool)
         else:
             queued.append(pool)
+
     under_way.sort(key=lambda pool: (pool.scope is Scope.WORKERS, _last_change(snapshot, pool)))
     return [*under_way, *queued]
 
@@ -92,18 +94,23 @@ def of_the_first_pools(parts: list[str]) -> list[str]:
 
 def work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
-    if not poll.parameters.repair:
-        parked = {pool.uid for pool in poll.parked}
-        order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in parked)
-        return of_the_first_pools(unfinished(poll.snapshot, scopes, order))
+    if poll.parameters.repair:
+        return _repairs_left(poll, scopes)
+    parked = {pool.uid for pool in poll.parked}
+    order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in parked)
+    return of_the_first_pools(unfinished(poll.snapshot, scopes, order))
+
+
+def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+    """Describe each pool in which a removal is pending, or a machine is missing, leaving or starting."""
     snapshot = poll.snapshot
-    moving = in_flight(poll)
+    changing_machines = in_flight(poll)
     queued = {turn.pool.uid for turn in plan(poll)}
     reasons = []
-    for pool in _stuck_first(snapshot, chain.from_iterable(map(snapshot.pools_of, scopes))):
+    for pool in _sort_stuck_first(snapshot, chain.from_iterable(map(snapshot.pools_of, scopes))):
         machines = snapshot.machines_in(pool)
-        short = len(machines) + blocked_replicas(poll, pool) < pool.replicas
-        if pool.uid in queued or short or any(machine in machines for machine in moving):
+        lacks_machines = len(machines) + blocked_replicas(poll, pool) < pool.replicas
+        if pool.uid in queued or lacks_machines or any(machine in machines for machine in changing_machines):
             details = snapshot.once(_reasons_by_pool)[pool.scope, pool.name]
             reasons.append(f"{pool}: {', '.join(details) or 'stability'}")
     return reasons
@@ -133,16 +140,17 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
 
 
 def _reasons_by_pool(snapshot: Snapshot) -> dict[tuple[Scope, str], list[str]]:
-    return {(pool.scope, pool.name): _why_unfinished(snapshot, pool) for pool in snapshot.pools}
+    return {(pool.scope, pool.name): _why_pool_is_unfinished(snapshot, pool) for pool in snapshot.pools}
 
 
-def _why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
+def _why_pool_is_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
     """Return what keeps the pool's rollout from being finished. Empty if nothing does."""
     machines = snapshot.machines_in(pool)
     available = seen_available(snapshot)
     unsettled = [machine for machine in machines if not (machine.uid in available and has_settled(machine))]
     reasons = _describe_unavailable(unsettled)
     has_unavailable = bool(reasons)
+
     if settling := [machine.name for machine in unsettled if is_available(machine)]:
         min_ready = format_duration(pool.min_ready)
         reasons.append(f"{len(settling)} Ready and not Available yet ({few(settling)}; minReadySeconds {min_ready})")
@@ -150,6 +158,7 @@ def _why_unfinished(snapshot: Snapshot, pool: Pool) -> list[str]:
         reasons.append(f"{len(machines)} machines of {pool.replicas}")
     if to_replace := outdated(snapshot, pool):
         reasons.append(_count_and_list("outdated", [machine.name for machine in to_replace]))
+
     if not has_unavailable:  # otherwise those machines already explain the wait
         reasons += pool.held_up
     if pending_change := awaits_topology(snapshot, pool):
@@ -189,8 +198,11 @@ def _count_and_list(state: str, machines: list[str]) -> str:
 
 
 def _with_reasons(machines: list[Machine]) -> list[str]:
-    share = REASONS_LIMIT // min(len(machines), NAMED)
-    return [f"{machine.name}: {printable(waits_for(machine), share)}".removesuffix(": ") for machine in machines]
+    length_per_machine = REASONS_LIMIT // min(len(machines), NAMED)
+    return [
+        f"{machine.name}: {printable(waits_for(machine), length_per_machine)}".removesuffix(": ")
+        for machine in machines
+    ]
 
 
 def waits_for(machine: Machine) -> str:
@@ -207,6 +219,7 @@ def waits_for(machine: Machine) -> str:
         return "its status is older than its spec"
     if machine.ready is Ready.TRUE and machine.unmet:
         return machine.unmet[0]
+
     cause = f": {machine.cause}" if machine.cause else ""
     if machine.awaits_bootstrap_data:
         return f"waiting for bootstrap data{cause}"

@@ -61,8 +61,9 @@ def _is_assumed_ready(machine: Machine, run_state: RunState) -> bool:
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
     pod's observation is not used while the workload cluster is unreachable, which `explained_by_outage` handles.
     """
-    remembered = run_state.outage_since is None and run_state.good_at is not None and _was_available(machine, run_state)
-    return machine.ready is Ready.TRUE or remembered
+    can_use_history = run_state.outage_since is None and run_state.good_at is not None
+    was_available = can_use_history and _was_available(machine, run_state)
+    return machine.ready is Ready.TRUE or was_available
 
 
 def counts_as_available(machine: Machine, poll: Poll) -> bool:
@@ -98,6 +99,7 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
         return False
     if run_state.handover.inferred:
         return is_hidden(machine) or machine.uid not in run_state.was_ready
+
     reported_at = machine.ready_since
     reachable_at = run_state.good_at
     status_predates_outage = reported_at is not None and reachable_at is not None and reported_at <= reachable_at
@@ -120,6 +122,7 @@ def _was_available(machine: Machine, run_state: RunState) -> bool:
     connectivity.
     """
     if machine.uid in run_state.seen or run_state.good_at is None:
+        # A "forgetful" run has lost an earlier pod's state, so it cannot assume that the machine was available.
         return run_state.seen.get(machine.uid, not run_state.forgetful)
     return machine.created_at <= run_state.good_at and machine.uid not in run_state.unavailable
 
@@ -173,6 +176,7 @@ def note_outage(poll: Poll) -> RunState:
         return replace(run_state, outage_since=run_state.outage_since or now, sight=None)
     if run_state.outage_since is None:
         return run_state
+
     reachable_polls = longer(run_state.sight, now)
     is_over = now - reachable_polls.since >= RECOVERY_PERIOD
     return replace(run_state, outage_since=None if is_over else run_state.outage_since, sight=reachable_polls)
@@ -186,11 +190,14 @@ def note_seen(poll: Poll) -> RunState:
     run_state = poll.run_state
     not_available = others(poll.snapshot)
     scopes = [scope for scope in SCOPES if poll.parameters.covers(scope) or poll.snapshot.pools_of(scope)]
-    watched = [machine for machine in not_available if machine.scope in scopes]
+    watched_machines = [machine for machine in not_available if machine.scope in scopes]
+
+    readiness = dict.fromkeys(seen_available(poll.snapshot), True)
+    readiness.update(_last_known_readiness(not_available, poll))
     return replace(
         run_state,
-        seen=dict.fromkeys(seen_available(poll.snapshot), True) | dict(_last_known_readiness(not_available, poll)),
-        unavailable=frozenset(machine.uid for machine in watched if not _is_or_was_available(machine, poll)),
+        seen=readiness,
+        unavailable=frozenset(machine.uid for machine in watched_machines if not _is_or_was_available(machine, poll)),
         good_at=poll.snapshot.server_time if run_state.outage_since is None else run_state.good_at,
     )
 

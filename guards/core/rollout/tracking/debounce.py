@@ -24,7 +24,9 @@ class Sustained:
     that share an unavailability budget.
     """
     looks: int
+    """In how many consecutive polls the condition must be true."""
     period: timedelta
+    """For how long the condition must be true."""
     in_every_step: bool = False
     """Whether every step polls faster while the condition is being confirmed.
 

@@ -20,6 +20,7 @@ def note_handover(poll: Poll) -> RunState:
     """Record the start or the end of a handover. Call this after `note_seen`."""
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_of(Scope.CONTROL_PLANE):
         return poll.run_state
+
     poll = replace(poll, run_state=_without_ended_handover(poll))
     run_state = poll.run_state
     recorded = poll.run_state.handover
@@ -30,13 +31,14 @@ def note_handover(poll: Poll) -> RunState:
     if pair is None:
         return run_state
     deleting, starting = pair
-    if not _may_begin(starting, poll):
+    if not _qualifies_for_handover(starting, poll):
         return run_state
+
     if recorded is not None and recorded.deleting == deleting.uid:
         return replace(run_state, handover=replace(recorded, starting=starting.uid))
     assert deleting.deleting_since is not None
     since = poll.now - age(deleting.deleting_since, poll)
-    return replace(run_state, handover=Handover(deleting.uid, starting.uid, since))
+    return replace(run_state, handover=Handover(deleting=deleting.uid, starting=starting.uid, since=since))
 
 
 def _infer_handover(poll: Poll) -> Handover | None:
@@ -47,21 +49,25 @@ def _infer_handover(poll: Poll) -> Handover | None:
     """
     machines = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     recorded = poll.run_state.handover
-    new = [machine for machine in living(machines) if _is_new(machine, poll)]
-    joined = [machine for machine in new if _is_starting(machine, poll.run_state)]
+    new_machines = [machine for machine in living(machines) if _is_new(machine, poll)]
+    joined = [machine for machine in new_machines if _is_starting(machine, poll.run_state)]
     if len(joined) != 1:
         return None
     starting = joined[0]
     if recorded is not None and recorded.starting == starting.uid:
         return None
+
     deleting = [machine for machine in machines if machine.deleting_since is not None]
     if len(deleting) == 1 and deleting[0].deleting_since is not None:
         since = poll.now - age(deleting[0].deleting_since, poll)
-        return Handover(deleting[0].uid, starting.uid, since, inferred=True)
+        return Handover(deleting=deleting[0].uid, starting=starting.uid, since=since, inferred=True)
+
     # The deleted machine may be gone already, and even have a successor.
     replicas = sum(pool.replicas for pool in poll.snapshot.pools_of(Scope.CONTROL_PLANE))
-    moved_on = len(machines) < replicas or any(machine.created_at > starting.created_at for machine in machines)
-    return Handover("", starting.uid, poll.now, inferred=True) if moved_on and not deleting else None
+    has_moved_on = len(machines) < replicas or any(machine.created_at > starting.created_at for machine in machines)
+    if has_moved_on and not deleting:
+        return Handover(deleting="", starting=starting.uid, since=poll.now, inferred=True)
+    return None
 
 
 def _without_ended_handover(poll: Poll) -> RunState:
@@ -70,7 +76,7 @@ def _without_ended_handover(poll: Poll) -> RunState:
     members = poll.snapshot.machines_of(Scope.CONTROL_PLANE)
     was_ready = frozenset(member.uid for member in members if is_ready(member) or member.uid in run_state.was_ready)
     handover = run_state.handover
-    if handover and not _may_still_last(handover, run_state, members):
+    if handover and not _is_ongoing(handover, run_state, members):
         handover = None
     return replace(run_state, was_ready=was_ready, handover=handover)
 
@@ -85,6 +91,7 @@ def handed_over(poll: Poll) -> Machine | None:
     if pair is None or handover is None:
         return None
     deleting, starting = pair
+
     if handover.deleting != deleting.uid or handover.starting != starting.uid:
         return None
     if ends_in(handover, poll) <= timedelta(0):
@@ -111,7 +118,7 @@ def _deleting_and_down(poll: Poll) -> tuple[Machine, Machine] | None:
     return (deleting[0], down[0]) if len(deleting) == 1 and len(down) == 1 else None
 
 
-def _may_begin(starting: Machine, poll: Poll) -> bool:
+def _qualifies_for_handover(starting: Machine, poll: Poll) -> bool:
     """Return whether this not-Ready control-plane machine is new and still starting.
 
     If so, another machine may be deleted at the same time. New means created recently or during this run;
@@ -140,6 +147,6 @@ def _is_starting(machine: Machine, run_state: RunState) -> bool:
     return bool(machine.node) and not machine.foreign and machine.uid not in run_state.was_ready
 
 
-def _may_still_last(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
-    """A handover ends when the deleted machine is gone, but never during an outage, which hides the machines' state."""
+def _is_ongoing(handover: Handover, run_state: RunState, machines: tuple[Machine, ...]) -> bool:
+    """Return whether the deleted machine still exists, or an outage hides whether the handover has ended."""
     return run_state.outage_since is not None or any(machine.uid == handover.deleting for machine in machines)

@@ -1,4 +1,9 @@
-"""Track how far each machine has come, and when the control plane and the workers each last made progress."""
+"""Track how far each machine has come, and when the control plane and the workers each last made progress.
+
+A `Milestone` is the furthest lifecycle stage that a machine has reached, such as "has a Node". Reaching a later stage
+is progress, and restarts the step's timeout. A milestone never goes back, so a flapping machine cannot keep a run
+alive.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -33,7 +38,8 @@ def note_milestones(poll: Poll) -> RunState:
     machines = poll.snapshot.machines
     previous = run_state.milestones
     now = poll.now
-    milestones = {machine.uid: _milestone(previous.get(machine.uid), machine, now) for machine in machines}
+    milestones = {machine.uid: _furthest_milestone(previous.get(machine.uid), machine, now) for machine in machines}
+
     progress = dict(run_state.progress)
     for scope in SCOPES:
         if scope not in progress:
@@ -43,11 +49,11 @@ def note_milestones(poll: Poll) -> RunState:
     return replace(run_state, milestones=milestones, progress=progress)
 
 
-def _milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
+def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
     reached = rank(machine)
     if before is not None and before.rank >= reached:
         return before
-    return Milestone(machine.name, machine.scope, reached, now, machine.pool)
+    return Milestone(name=machine.name, scope=machine.scope, rank=reached, at=now, pool=machine.pool)
 
 
 def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
@@ -57,14 +63,14 @@ def _progress_filter(poll: Poll, scope: Scope) -> Callable[[Milestone], bool]:
     autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
     pools = poll.snapshot.pools_of(scope)
-    losses = {pool.name: lost(poll, pool) for pool in pools}
+    lost_by_pool = {pool.name: lost(poll, pool) for pool in pools}
     rolling = [pool for pool in pools if is_replacing(poll, pool)]
-    bystanders = set()
+    uninvolved_pools = set()
     if any(backlog(poll, pool) for pool in rolling):
-        bystanders = {pool.name for pool in pools if pool not in rolling}
+        uninvolved_pools = {pool.name for pool in pools if pool not in rolling}
 
     def is_progress(milestone: Milestone) -> bool:
-        return milestone.pool not in bystanders and not repeats(milestone, losses.get(milestone.pool, 0))
+        return milestone.pool not in uninvolved_pools and not repeats(milestone, lost_by_pool.get(milestone.pool, 0))
 
     return is_progress
 
@@ -78,12 +84,14 @@ def _describe_progress(poll: Poll, after: Mapping[str, Milestone], scope: Scope)
     before = poll.run_state.milestones
     if after == before:
         return ""
+
     is_first_poll = poll.run_state.looked_at is None
     is_progress = _progress_filter(poll, scope)
     events = []
     for uid, milestone in before.items():
         if milestone.scope is scope and uid not in after and is_progress(replace(milestone, rank=Rank.DELETING)):
             events.append(f"{milestone.name} is gone")
+
     for uid, milestone in after.items():
         if uid in before:
             has_advanced = milestone.rank > before[uid].rank

@@ -20,32 +20,39 @@ def pin(pool: Pool) -> Pin:
 
     A new record assumes that the pool is rolling out and is not scaling up.
     """
-    return Pin(pool.kind, pool.name, pool.scope, pool.generation, pool.replicas, pool.strategy)
+    return Pin(
+        kind=pool.kind,
+        name=pool.name,
+        scope=pool.scope,
+        generation=pool.generation,
+        replicas=pool.replicas,
+        strategy=pool.strategy,
+    )
 
 
 def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
-    recorded = poll.run_state.pinned.get(pool.uid)
-    return _has_old_machines(poll.snapshot, pool) or (recorded is not None and not recorded.idle)
+    pool_pin = poll.run_state.pinned.get(pool.uid)
+    return _has_old_machines(poll.snapshot, pool) or (pool_pin is not None and not pool_pin.idle)
 
 
-def is_bystander(poll: Poll, recorded: Pin) -> bool:
+def is_bystander(poll: Poll, pool_pin: Pin) -> bool:
     """Return whether the pool takes no part in the rollout, and so may change its replicas or strategy during the run.
 
     A pool takes no part if it has had no machines to replace. For the control plane, this holds only once a worker pool
     has had machines to replace.
     """
-    if not recorded.idle:
+    if not pool_pin.idle:
         return False
-    return recorded.scope is Scope.WORKERS or not all(other.idle for other in poll.run_state.pinned.values())
+    return pool_pin.scope is Scope.WORKERS or not all(other.idle for other in poll.run_state.pinned.values())
 
 
-def filled(recorded: Pin) -> int:
+def filled(pool_pin: Pin) -> int:
     """Return the pool's replicas, without those of a scale-up that have not had a Ready machine yet.
 
     For example, right after scaling from 3 to 5 the result is 3. It becomes 4 when the first added machine is Ready.
     """
-    return recorded.replicas - recorded.unfilled
+    return pool_pin.replicas - pool_pin.unfilled
 
 
 def note_pins(poll: Poll) -> RunState:
@@ -54,47 +61,52 @@ def note_pins(poll: Poll) -> RunState:
     For a pool that is already recorded, update details such as how many of its replicas have had a Ready machine. Call
     `note_milestones` first, because it records which machines have been Ready.
     """
-    previous = poll.run_state.pinned
-    rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
+    previous_pins = poll.run_state.pinned
+    is_any_rolling = any(is_replacing(poll, pool) for pool in poll.snapshot.pools)
     pins = {}
-    for uid, recorded in previous.items():
-        # The pin of a deleted pool ends the run. Only idle workers may be deleted, while another pool rolls out.
-        if recorded.scope is Scope.CONTROL_PLANE or not (rolling and recorded.idle):
-            pins[uid] = recorded
+    for uid, pool_pin in previous_pins.items():
+        # A run fails if it has a pin for a pool that no longer exists. Deleting an idle worker pool during another
+        # pool's rollout is harmless, so such a pin is kept only if the loop below still finds its pool.
+        if pool_pin.scope is Scope.CONTROL_PLANE or not (is_any_rolling and pool_pin.idle):
+            pins[uid] = pool_pin
+
     for pool in poll.snapshot.pools:
-        if pool.uid in previous:
-            pins[pool.uid] = _updated_pin(poll, pool, previous[pool.uid])
+        if pool.uid in previous_pins:
+            pins[pool.uid] = _updated_pin(poll, pool, previous_pins[pool.uid])
         else:
-            pins[pool.uid] = _first_pin(poll, pool, rolling=rolling)
+            pins[pool.uid] = _first_pin(poll, pool, is_any_rolling=is_any_rolling)
     return replace(poll.run_state, pinned=pins)
 
 
-def _first_pin(poll: Poll, pool: Pool, *, rolling: bool) -> Pin:
+def _first_pin(poll: Poll, pool: Pool, *, is_any_rolling: bool) -> Pin:
     """Record a pool's generation, replicas and strategy when the run first sees the pool.
 
     If the pool is short of machines, it may be scaling up or replacing a machine. The run assumes a replacement if it
     was started to roll out this pool.
 
-    `rolling` says whether any pool of the cluster is replacing machines.
+    `is_any_rolling` says whether any pool of the cluster is replacing machines.
     """
     is_first_poll = not poll.run_state.pinned
     idle = not is_replacing(poll, pool)
-    new = replace(pin(pool), idle=idle, template=pool.template if is_first_poll and poll.parameters.enforce else "")
+    template = pool.template if is_first_poll and poll.parameters.enforce else ""
+    new_pin = replace(pin(pool), idle=idle, template=template)
     machines = poll.snapshot.machines_in(pool)
     established = sum(_was_ready(machine, poll) or not is_young(machine, poll) for machine in machines)
-    runs_for_another_pool = rolling or not is_first_poll or not poll.parameters.covers(pool.scope)
+
+    runs_for_another_pool = is_any_rolling or not is_first_poll or not poll.parameters.covers(pool.scope)
     may_grow = idle and runs_for_another_pool and (pool.scope is Scope.WORKERS or established > 0)
-    return replace(new, unfilled=max(0, pool.replicas - established)) if may_grow else new
+    return replace(new_pin, unfilled=max(0, pool.replicas - established)) if may_grow else new_pin
 
 
-def _updated_pin(poll: Poll, pool: Pool, recorded: Pin) -> Pin:
-    ready = sum(_was_ready(machine, poll) for machine in living(poll.snapshot.machines_in(pool)))
-    filled_replicas = min(pool.replicas, max(filled(recorded), ready))
-    if is_bystander(poll, recorded):
-        recorded = replace(recorded, replicas=pool.replicas, strategy=pool.strategy)
+def _updated_pin(poll: Poll, pool: Pool, pool_pin: Pin) -> Pin:
+    """Return the pin with the progress of a scale-up, and with those spec changes that do not end the run."""
+    ready_count = sum(_was_ready(machine, poll) for machine in living(poll.snapshot.machines_in(pool)))
+    filled_replicas = min(pool.replicas, max(filled(pool_pin), ready_count))
+    if is_bystander(poll, pool_pin):
+        pool_pin = replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
     elif poll.parameters.enforce or not poll.parameters.covers(pool.scope):
-        recorded = replace(recorded, replicas=pool.replicas)
-    return replace(recorded, idle=not is_replacing(poll, pool), unfilled=recorded.replicas - filled_replicas)
+        pool_pin = replace(pool_pin, replicas=pool.replicas)
+    return replace(pool_pin, idle=not is_replacing(poll, pool), unfilled=pool_pin.replicas - filled_replicas)
 
 
 def _was_ready(machine: Machine, poll: Poll) -> bool:

@@ -44,11 +44,12 @@ def note_holds(poll: Poll) -> RunState:
     readings = poll.snapshot.readings
     excused_until = [permit.granted_at + EXCUSED for permit in outstanding(poll.snapshot) if permit.granted_at]
     preparations = dict(poll.run_state.preparations)
-    for name, preparation in poll.run_state.preparations.items():
+    for machine_name, preparation in poll.run_state.preparations.items():
         start = max([preparation.counts_from, *excused_until])
         if now > start:
-            preparations[name] = replace(preparation, held=preparation.held + (now - start), counts_from=now)
+            preparations[machine_name] = replace(preparation, held=preparation.held + (now - start), counts_from=now)
 
+    # Several checks can share a name. The name counts as passing only if all of them pass.
     passing = {CHECK + check.name for check in readings}
     passing -= {CHECK + check.name for check, reading in readings.items() if reading.passing_since is None}
     blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject not in passing}
@@ -60,15 +61,15 @@ def with_preparations(poll: Poll) -> Poll:
     latest = dict(poll.run_state.preparations)
     latest.update(_new_preparations(poll))
     preparations = {}
-    for name, preparation in latest.items():
-        if not _has_departed(poll, name, preparation):
-            preparations[name] = _update_preparation(poll, name, preparation)
+    for machine_name, preparation in latest.items():
+        if not _has_departed(poll, machine_name, preparation):
+            preparations[machine_name] = _update_preparation(poll, machine_name, preparation)
 
     # The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
     blamed = {subject: hooks for subject, hooks in poll.run_state.blamed.items() if subject.startswith(CHECK)}
-    for name, preparation in preparations.items():
+    for machine_name, preparation in preparations.items():
         recent_hooks = preparation.hooks if preparation.is_recent(poll.snapshot.server_time) else ""
-        for obstacle in _obstacles(poll, name):
+        for obstacle in _find_obstacles(poll, machine_name):
             subject = subject_of(obstacle)
             hooks = poll.run_state.blamed.get(subject, recent_hooks)
             if subject and hooks:
@@ -98,35 +99,37 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
         previous = poll.run_state.preparations.get(round_.machine)
         if previous and previous.round == round_.number:
             continue
+
         hooks = " and ".join(f"{phase} ({', '.join(names_in_call(call))})" for phase, call in round_.calls.items())
         repeats = previous.repeats + int(previous.is_stale) if previous else 0
         preparation = Preparation(round_.number, hooks, began_at=now, counts_from=now, repeats=repeats)
         yield round_.machine, replace(preparation, baseline=known_baseline(poll, round_.machine))
 
 
-def _has_departed(poll: Poll, name: str, preparation: Preparation) -> bool:
+def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
+    """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
     began_at = preparation.began_at.replace(microsecond=0)  # Kubernetes stores whole seconds
     for record in tracked(poll).replacements:
-        is_of_machine = record.departed == name or (record.in_place and record.successor == name)
+        is_of_machine = record.departed == machine_name or (record.in_place and record.successor == machine_name)
         if is_of_machine and record.departed_at and record.departed_at >= began_at:
             return True
-    return all(machine.name != name for machine in poll.snapshot.machines)
+    return all(machine.name != machine_name for machine in poll.snapshot.machines)
 
 
-def _update_preparation(poll: Poll, name: str, preparation: Preparation) -> Preparation:
+def _update_preparation(poll: Poll, machine_name: str, preparation: Preparation) -> Preparation:
     """Record whether the hooks have ended, whether the coming time is excused, and whether a person must decide."""
     now = poll.snapshot.server_time
-    current = round_of(poll, name)
-    obstacles = _obstacles(poll, name)
-    calls = current.calls if current and current.stage is Stage.PREPARE else {}
-    is_running = any(run_of(poll, name, phase) is None for phase in calls)
+    current_round = round_of(poll, machine_name)
+    obstacles = _find_obstacles(poll, machine_name)
+    calls = current_round.calls if current_round and current_round.stage is Stage.PREPARE else {}
+    is_running = any(run_of(poll, machine_name, phase) is None for phase in calls)
     ended_at = None if is_running else preparation.ended_at or now
     preparation = _with_stable_for(poll, replace(preparation, ended_at=ended_at), obstacles)
 
     stable_at = preparation.stable_at
-    is_settling = stable_at is not None and now < stable_at and all(map(_is_stable_for, obstacles))
+    is_settling = stable_at is not None and now < stable_at and all(map(_is_stable_for_wait, obstacles))
     # Argo reports the end of a hook only after Resume, so a suspension counts even if the hook seems to be running.
-    is_excused = (is_running or is_settling or may_leave(poll, name)) and not poll.run_state.workflow.suspended
+    is_excused = (is_running or is_settling or may_leave(poll, machine_name)) and not poll.run_state.workflow.suspended
     awaits_only_hooks = {wait.rule for wait in obstacles} == {"hook"}
     return replace(
         preparation,
@@ -136,25 +139,31 @@ def _update_preparation(poll: Poll, name: str, preparation: Preparation) -> Prep
 
 
 def _with_stable_for(poll: Poll, preparation: Preparation, obstacles: list[Wait]) -> Preparation:
-    """Record the end of the `stableFor` that follows a disturbance by the hooks. A later restart does not move it."""
-    recent = preparation.ended_at is None or poll.snapshot.server_time <= preparation.ended_at + SIDE_EFFECTS
-    if recent and any(subject_of(wait) or _is_stable_for(wait) for wait in obstacles):
+    """Record when the checks should be stable again, if the hooks have disturbed them.
+
+    For example, a hook makes a check fail briefly, which restarts its `stableFor` period. That one period is excused.
+    If the check fails again long after the hooks, the recorded end does not move.
+    """
+    hooks_are_recent = preparation.ended_at is None or poll.snapshot.server_time <= preparation.ended_at + SIDE_EFFECTS
+    if hooks_are_recent and any(subject_of(wait) or _is_stable_for_wait(wait) for wait in obstacles):
         preparation = replace(preparation, disturbed=True, stable_at=None)
+
     if preparation.disturbed and preparation.stable_at is None and not any(map(subject_of, obstacles)):
-        ends = (wait.until for wait in obstacles if _is_stable_for(wait) and wait.until)
+        ends = (wait.until for wait in obstacles if _is_stable_for_wait(wait) and wait.until)
         return replace(preparation, stable_at=max(ends, default=None))
     return preparation
 
 
-def _is_stable_for(wait: Wait) -> bool:
+def _is_stable_for_wait(wait: Wait) -> bool:
+    """Return whether the wait is for a passing check to complete its `stableFor` period."""
     return wait.rule == "check" and not is_failing(wait)
 
 
-def _obstacles(poll: Poll, name: str) -> list[Wait]:
+def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:
     """Return what keeps the machine from its permit. A hold is returned as a `Wait` too."""
     for turn in plan(poll):
         for removal in turn.removals:
-            if removal not in turn.allowed and any(machine.name == name for machine in removal.machines):
+            if removal not in turn.allowed and any(machine.name == machine_name for machine in removal.machines):
                 waits = [wait for wait in turn.waits if wait.before == removal.key]
                 if not waits and turn.hold and turn.hold.rule:
                     return [Wait(turn.hold.rule, turn.hold.text)]

@@ -17,14 +17,15 @@ def note_replacements(poll: Poll) -> RunState:
         not_ready = [machine for machine in poll.machines if machine.ready is not Ready.TRUE]
         arriving = frozenset(machine.uid for machine in not_ready if _is_starting(machine, poll))
         poll = replace(poll, run_state=replace(poll.run_state, sizes=sizes, arriving=arriving))
+
     replaced = sum(_count_replaced(pool, poll) for pool in poll.pools)
     return replace(poll.run_state, replaced=max(poll.run_state.replaced, replaced))
 
 
 def is_new(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
-    began = poll.run_state.started_at + poll.snapshot.server_ahead
-    return not machine.foreign and (machine.created_at >= began or machine.uid in poll.run_state.arriving)
+    began_at = poll.run_state.started_at + poll.snapshot.server_ahead
+    return not machine.foreign and (machine.created_at >= began_at or machine.uid in poll.run_state.arriving)
 
 
 def _is_starting(machine: Machine, poll: Poll) -> bool:
@@ -41,6 +42,8 @@ def _count_replaced(pool: Pool, poll: Poll) -> int:
     A new Ready machine counts only if it takes the place of an old one. Machines added by a scale-up do not count.
     """
     living = [machine for machine in poll.snapshot.machines_in(pool) if machine.deleting_since is None]
-    new = [machine for machine in living if is_new(machine, poll)]
-    vacated = poll.run_state.sizes.get(pool.uid, 0) - (len(living) - len(new))
-    return max(0, min(vacated, sum(map(is_ready, new))))
+    new_machines = [machine for machine in living if is_new(machine, poll)]
+    old_count = len(living) - len(new_machines)
+    vacated_count = poll.run_state.sizes.get(pool.uid, 0) - old_count
+    ready_count = sum(map(is_ready, new_machines))
+    return max(0, min(vacated_count, ready_count))

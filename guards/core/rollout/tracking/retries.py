@@ -19,7 +19,7 @@ def note_attempts(poll: Poll) -> RunState:
     This must run before `note_milestones`. That function records every machine as seen, after which none would look
     new.
     """
-    return replace(poll.run_state, attempts={pool.uid: _attempts(poll, pool) for pool in poll.snapshot.pools})
+    return replace(poll.run_state, attempts={pool.uid: _updated_attempts(poll, pool) for pool in poll.snapshot.pools})
 
 
 def lost(poll: Poll, pool: Pool) -> int:
@@ -34,10 +34,11 @@ def lost(poll: Poll, pool: Pool) -> int:
 def repeats(milestone: Milestone, lost_machines: int) -> bool:
     """Return whether the pool is in a replacement loop, so that yet another machine is no progress.
 
-    That is the case once more than RETRIES new machines in a row have failed. One more failure is allowed if
+    That is the case once more than `RETRIES` new machines in a row have failed. One more failure is allowed if
     `milestone` shows that the latest machine became Ready.
     """
-    return lost_machines > RETRIES + (milestone.rank is Rank.READY)
+    limit = RETRIES + 1 if milestone.rank is Rank.READY else RETRIES
+    return lost_machines > limit
 
 
 def backlog(poll: Poll, pool: Pool) -> int:
@@ -46,33 +47,39 @@ def backlog(poll: Poll, pool: Pool) -> int:
     This is the sum of two counts: outdated machines that are not being deleted yet, and replicas that lack a Ready,
     up-to-date machine.
     """
-    living = _living(poll, pool)
-    done = sum(not (machine.outdated or machine.updating) and machine.ready is Ready.TRUE for machine in living)
-    return sum(bool(machine.outdated) for machine in living) + max(0, pool.replicas - done)
+    living = _living_machines(poll, pool)
+    outdated_count = sum(bool(machine.outdated) for machine in living)
+    up_to_date = [machine for machine in living if not (machine.outdated or machine.updating)]
+    ready_count = sum(machine.ready is Ready.TRUE for machine in up_to_date)
+    return outdated_count + max(0, pool.replicas - ready_count)
 
 
-def _attempts(poll: Poll, pool: Pool) -> Attempts:
+def _updated_attempts(poll: Poll, pool: Pool) -> Attempts:
+    """Add the pool's new machines to its count. The count starts over if the spec changes or the backlog shrinks."""
     previous = poll.run_state.attempts.get(pool.uid)
     work_left = backlog(poll, pool)
+
     # `rollout.after` starts a rollout with a new MachineSet and no new generation.
     current_sets = [machine_set.name for machine_set in pool.sets if not machine_set.outdated]
     revision = "/".join([str(pool.generation), *current_sets])
     if previous is None or previous.revision != revision or work_left < previous.backlog:
-        return Attempts(revision, work_left, _count_starting(poll, pool))
-    new = [machine for machine in _living(poll, pool) if machine.uid not in poll.run_state.milestones]
-    if poll.run_state.looked_at is None:  # a new pod, and the Lease keeps no milestones of Ready machines
-        new = [machine for machine in new if machine.ready is not Ready.TRUE]
-    return replace(previous, created=previous.created + len(new))
+        return Attempts(revision=revision, backlog=work_left, created=_count_starting(poll, pool))
+
+    new_machines = [machine for machine in _living_machines(poll, pool) if machine.uid not in poll.run_state.milestones]
+    # The Lease stores no milestones for Ready machines, so at a pod's first poll they only appear to be new.
+    if poll.run_state.looked_at is None:
+        new_machines = [machine for machine in new_machines if machine.ready is not Ready.TRUE]
+    return replace(previous, created=previous.created + len(new_machines))
 
 
 def _count_starting(poll: Poll, pool: Pool) -> int:
     count = 0
-    for machine in _living(poll, pool):
+    for machine in _living_machines(poll, pool):
         milestone = poll.run_state.milestones.get(machine.uid)
         if machine.ready is not Ready.TRUE and (milestone is None or not milestone.was_ready):
             count += 1
     return count
 
 
-def _living(poll: Poll, pool: Pool) -> list[Machine]:
+def _living_machines(poll: Poll, pool: Pool) -> list[Machine]:
     return [machine for machine in poll.snapshot.machines_in(pool) if machine.deleting_since is None]
