@@ -15,8 +15,9 @@ from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import nodes_of, oldest_first, read_steps
 from guards.kube.argo.queue import Queued, waiting_since
+from guards.kube.argo.run_status import is_suspended
 from guards.kube.argo.stops import as_stop, deleted
-from guards.kube.argo.workflow import is_suspended, of_finished, of_message, without_slot
+from guards.kube.argo.workflow import of_finished, of_message, without_slot
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.ports import Object

@@ -10,8 +10,8 @@ from guards.core.rounds import Display
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import nodes_by_id
 from guards.kube.argo.rounds import display_of
+from guards.kube.argo.run_status import is_suspended, stops_after_machine, why_not_rolling, why_not_running
 from guards.kube.argo.unstarted import is_failed_hook, unscheduled_hook, with_causes
-from guards.kube.argo.workflow import is_suspended, stops_after_machine, why_not_rolling, why_not_running
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster, Object
 from guards.runner.revocation import Withheld

@@ -26,7 +26,7 @@ from guards.core.run_state import RunState, acted
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
-from guards.kube.argo.workflow import why_not_rolling
+from guards.kube.argo.run_status import why_not_rolling
 from guards.kube.capi.events import announce
 from guards.kube.capi.marks import why_not_now
 from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError

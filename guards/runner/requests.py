@@ -15,11 +15,13 @@ from guards.core.verdict import Result
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.endings import ending_of
 from guards.kube.argo.nodes import attempts
+from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.submissions import submission_of
-from guards.kube.argo.workflow import judge, stops_after_machine
+from guards.kube.argo.workflow import judge
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import created, instant, text
-from guards.kube.lease.lock import FINISHED, Unreadable
+from guards.kube.lease.holder import FINISHED
+from guards.kube.lease.lock import Unreadable
 from guards.kube.lease.requests import Change, change_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, Parameters

@@ -27,7 +27,7 @@ from guards.kube.argo.rounds import shown, supervisor_of
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.fields import text
 from guards.kube.lease.annotations import lease_state_of
-from guards.kube.lease.lock import FINISHED
+from guards.kube.lease.holder import FINISHED
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.parameters import RoundParameters

@@ -20,7 +20,7 @@ from guards.core.verdict import Result, Wait
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import attempts
-from guards.kube.argo.workflow import deadline_of
+from guards.kube.argo.run_status import deadline_of
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.annotations import fits
 from guards.kube.lease.lock import RENEW_EVERY, LeaseLock, Lost

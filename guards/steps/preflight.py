@@ -25,7 +25,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import NotFound
 from guards.kube.fields import text
-from guards.kube.lease.lock import FINISHED
+from guards.kube.lease.holder import FINISHED
 from guards.parameters import Parameters, Scope
 from guards.runner.gatekeeper import why_not_live
 from guards.runner.requests import admit

@@ -19,7 +19,7 @@ from guards.kube.api.permissions import (
 from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import nodes_by_id, queue_nodes, retried
 from guards.kube.argo.rounds import display_of
-from guards.kube.argo.workflow import stops_after_machine
+from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, NotFound

@@ -18,7 +18,7 @@ from guards.core.rounds import Round
 from guards.core.run_state import RunState
 from guards.kube.argo.history import history
 from guards.kube.lease.annotations import lease_state_of
-from guards.kube.lease.lock import Holder
+from guards.kube.lease.holder import Holder
 from guards.kube.permits import is_stored, parse_gate, permit_entry
 from guards.shared.canary import of_pool
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode

@@ -15,8 +15,8 @@ from guards.kube.argo.mutex import awaited_holder
 from guards.kube.argo.nodes import STEPS, Step, nodes_by_id, nodes_of, read_steps
 from guards.kube.argo.queue import waiting_since
 from guards.kube.argo.rounds import PHASES, first_failed_hook
+from guards.kube.argo.run_status import is_suspended, stops_after_machine
 from guards.kube.argo.submissions import origin_of
-from guards.kube.argo.workflow import is_suspended, stops_after_machine
 from guards.kube.fields import annotation, created, instant, items, label, required, text
 from guards.kube.ports import Object
 from guards.runner.follower import REPORT, result_of

@@ -17,12 +17,13 @@ from guards.kube.access import ROLLOUT_PERMIT, Kind
 from guards.kube.api import answers
 from guards.kube.api.calls import Body, Calls
 from guards.kube.api.clock import ServerClock, steady
+from guards.kube.api.discovery import Discovery
 from guards.kube.api.endpoint import Connection
 from guards.kube.api.lists import Expired, Pager, Versions, read_pages
 from guards.kube.api.reviews import Reviews
 from guards.kube.api.transport import Limits, Response
 from guards.kube.api.watch import Alarm, Collection, Watcher, start
-from guards.kube.errors import NotFound, NotServed, Unreachable
+from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.kube.rate_limit import READS, WATCHES, Pace
 from guards.shared.values import Boot
@@ -58,33 +59,16 @@ class Client:
         self._watches = Pace(*WATCHES, monotonic)
         self._alarm = Alarm(self._sleep)
         self._versions = Versions(monotonic)
-        self._served: dict[str, tuple[str, ...]] = {}
-        self._kinds: dict[tuple[str, str], Kind] = {}
+        self._discovery = Discovery(self._calls)
         self._watched: set[tuple[Kind, str, str]] = set()
 
     # -- ManagementCluster
 
     def served_version(self, kind: Kind) -> str:
-        served = self._served.get(kind.group, ())
-        if not any(version in served for version in kind.versions):  # an upgrade may have added one
-            served = self._discover(kind.group, kind.name)
-        for version in kind.versions:
-            if version in served:
-                return version
-        raise NotServed(
-            f"{kind.name}: {kind.group} is served at {', '.join(served)}; this program reads {', '.join(kind.versions)}"
-        )
+        return self._discovery.served_version(kind)
 
     def discovered(self, group: str, name: str) -> Kind:
-        served = self._served.get(group) or self._discover(group, name)
-        cached = self._kinds.get((group, name))
-        if cached is not None and cached.versions[0] in served:
-            return cached
-        for version in served:
-            if resource := self._resource_of(group, version, name):
-                kind = self._kinds[group, name] = Kind(name, group, resource, (version,))
-                return kind
-        raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
+        return self._discovery.find_kind(group, name)
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         self.reads.count()
@@ -141,6 +125,14 @@ class Client:
             self._versions.accept(_path(kind, "", namespace), resource_version, action)
 
         return read_pages(fetch, accept, read, action, namespace)
+
+    def _not_served(self, kind: Kind, action: str) -> NoReturn:
+        """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
+
+        Such a 404 means that the kind was removed or moved. It never means that the list is empty.
+        """
+        self._discovery.invalidate(kind.group)
+        raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
 
     def raw(self, path: str) -> bytes:
         """Return the body of a GET of any path, such as a Service's proxy. The caller escapes the path."""
@@ -263,34 +255,6 @@ class Client:
     def close(self) -> None:
         """End all watches and connections."""
         self._calls.close()
-
-    # -- discovery
-
-    def _discover(self, group: str, name: str) -> tuple[str, ...]:
-        if not group:
-            return ("v1",)  # the core group has no other version, and is discovered elsewhere
-        action = f"discover {group}"
-        try:
-            answer = self._calls.read(f"/apis/{group}", action)
-        except NotFound as error:
-            raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
-        self._served[group] = answers.group_versions(answer, action)
-        return self._served[group]
-
-    def _resource_of(self, group: str, version: str, name: str) -> str:
-        action = f"discover {group}/{version}"
-        try:
-            return answers.resource(self._calls.read(f"/apis/{group}/{version}", action), action, name)
-        except NotFound:
-            return ""  # this version was removed between two requests
-
-    def _not_served(self, kind: Kind, action: str) -> NoReturn:
-        """Raise NotServed for a 404 response that is about the resource type, not about a particular object.
-
-        Such a 404 means that the kind was removed or moved. It never means that the list is empty.
-        """
-        self._served.pop(kind.group, None)
-        raise NotServed(f"{action}: this kind is not served (HTTP 404): is its controller installed?")
 
     # -- watches
 

@@ -16,7 +16,7 @@ from guards.exits import RETRIED, Exit
 from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import FAILED, Step, nodes_by_id, read_steps
 from guards.kube.argo.rounds import hook_runs
-from guards.kube.argo.workflow import deadline_of, stops_after_machine
+from guards.kube.argo.run_status import deadline_of, stops_after_machine
 from guards.kube.fields import instant, text
 from guards.kube.ports import Object
 

@@ -3,8 +3,6 @@
 Argo knows only which steps have failed. `judge` finds what has ended the run, and recovers its exit code, causes and
 remedies. It looks at the queue for `maxConcurrentClusters`, the trial starts of the hooks, our own steps and the user's
 added steps, in this order. A failure of the `afterRollout` hooks is added to any result.
-
-A step that is still running asks `why_not_running` whether its Workflow has been stopped or suspended.
 """
 
 import re
@@ -22,14 +20,13 @@ from guards.kube.argo.nodes import FAILED, Step, nodes_by_id, nodes_of, oldest_f
 from guards.kube.argo.rounds import hook_runs, template_of
 from guards.kube.argo.stops import as_stop
 from guards.kube.argo.unstarted import is_failed_hook, with_causes
-from guards.kube.errors import KubeError, Malformed, NotFound
-from guards.kube.fields import annotation, flag, seconds, text
+from guards.kube.errors import KubeError, NotFound
+from guards.kube.fields import text
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared import sentences
 from guards.shared.cli_hints import cli_hint
 from guards.shared.hooks import Phase
-from guards.shared.naming import STOP_AFTER_MACHINE
 from guards.shared.remedies import Remedy, inspection, rerun
 from guards.shared.stages import CONCLUDE
 from guards.shared.suspension import SUSPEND, WAIT
@@ -201,53 +198,6 @@ def _stopped_while_waiting(parameters: Parameters) -> Result:
     cause = "the run was stopped while it was suspended, so the rollout stays held"
     submit = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, repeated(parameters))
     return _stop_result(cause, rerun(submit))
-
-
-def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
-    """Return why this pod may no longer change anything, or None if it may.
-
-    Examples: its step has already finished, or its Workflow was stopped.
-    """
-    where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
-    if text(workflow, "metadata", "uid") != parameters.workflow_uid:
-        return f"{where} was recreated with another UID"
-    phase = text(workflow, "status", "phase")
-    shutdown = text(workflow, "spec", "shutdown")
-    if phase != "Running" or shutdown:
-        return f"{where} is {shutdown or phase or 'without a phase'}, must be Running"
-    if is_suspended(workflow):
-        return f"{where} is suspended"
-    phases = (latest.phase for latest in read_steps(workflow) if latest.name == step)
-    step_phase = next(phases, "not among its nodes")
-    if step_phase not in ("Running", "Pending"):
-        return f"{where}: step {step} is {step_phase}, must be Running"
-    return None
-
-
-def why_not_rolling(workflow: Object, parameters: Parameters, step: str) -> str | None:
-    """Return why this pod may not take a further machine down, or None if it may."""
-    if stops_after_machine(workflow):
-        return f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name} stops after the current machine"
-    return why_not_running(workflow, parameters, step)
-
-
-def deadline_of(workflow: Object) -> timedelta:
-    """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
-    try:
-        inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
-        return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
-    except Malformed:
-        return timedelta(0)  # it may exceed 32 bits, and only a forecast needs it
-
-
-def is_suspended(workflow: Object) -> bool:
-    """Return whether the Workflow's `spec.suspend` is true. That does not stop running pods. Raises Malformed."""
-    return flag(workflow, "spec", "suspend")
-
-
-def stops_after_machine(workflow: Object) -> bool:
-    """Return whether an operator has asked this run to finish the current machine, and to take no other."""
-    return annotation(workflow, STOP_AFTER_MACHINE) == text(workflow, "metadata", "name")
 
 
 def _step_failure(step: Step) -> Result:

@@ -7,14 +7,14 @@ Runs also queue on an Argo mutex, which makes the queue visible. The mutex canno
 the Argo controller's memory, and does not stop a leftover pod of an earlier run.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.request_record import is_of_run
 from guards.exits import Exit
-from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.errors import Conflict, Forbidden, Malformed, NotFound
+from guards.kube.access import LEASE
+from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.fields import instant, mapping, text, whole
 from guards.kube.lease.annotations import (
     OUTCOME,
@@ -23,13 +23,13 @@ from guards.kube.lease.annotations import (
     lease_state_of,
     request_record_of,
 )
+from guards.kube.lease.holder import Holder, why_still_held
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
 
 DURATION = timedelta(seconds=60)
 RENEW_EVERY = timedelta(seconds=15)
-FINISHED = ("Succeeded", "Failed", "Error")
 
 
 class Lost(Exception):
@@ -40,28 +40,6 @@ class Unreadable(Exception):
     """Raised when the state stored in the Lease is invalid, so that earlier reboots and deletes are unknown."""
 
     exit = Exit.REFUSED
-
-
-@dataclass(frozen=True, slots=True)
-class Holder:
-    """The Workflow that holds the Lease.
-
-    This tool can be installed several times in a management cluster, each time with its WorkflowTemplate in a different
-    namespace. The Workflow's namespace therefore shows which installation it belongs to.
-    """
-
-    namespace: str
-    workflow: str
-    uid: str
-
-    def __str__(self) -> str:
-        return f"{self.namespace}/{self.workflow}/{self.uid}"
-
-    @classmethod
-    def parse(cls, identity: str) -> "Holder | None":
-        """Parse a holderIdentity, or return None if it is not in the `namespace/workflow/uid` format."""
-        parts = identity.split("/")
-        return cls(*parts) if len(parts) == 3 and all(parts) else None
 
 
 class LeaseLock:
@@ -211,9 +189,12 @@ class LeaseLock:
         if lease is None:
             return LeaseState(), None
         holder = text(lease, "spec", "holderIdentity")
-        foreign = holder and holder != str(self.me)
+        has_other_holder = holder and holder != str(self.me)
         try:
-            return lease_state_of(lease), self._why_still_held(holder) if foreign else None
+            lease_state = lease_state_of(lease)
+            if not has_other_holder:
+                return lease_state, None
+            return lease_state, why_still_held(self._cluster, holder, namespace=self._namespace, name=self._name)
         except Malformed as error:
             raise Unreadable(str(error)) from error
 
@@ -221,7 +202,7 @@ class LeaseLock:
 
     def _why_no_takeover(self, lease: Object, holder: str) -> str | None:
         """Return why this run may not take over the Lease from its current holder, or None if it may."""
-        reason = self._why_still_held(holder)
+        reason = why_still_held(self._cluster, holder, namespace=self._namespace, name=self._name)
         if reason:
             return reason
         # A pod can outlive its Workflow, so the Lease must also go without a renewal for its whole duration.
@@ -234,25 +215,6 @@ class LeaseLock:
         if left > timedelta(0):
             return f"Workflow {holder} has ended and left its Lease; it is taken over in {left.seconds}s"
         return None
-
-    def _why_still_held(self, holder: str) -> str | None:
-        """Return why the holder must be assumed to be running, or None if its Workflow has ended."""
-        run = Holder.parse(holder)
-        if run is None:
-            return f"Lease {self._name} is held by {holder!r}, which is not a Workflow: it is never taken over"
-        try:
-            workflow = self._cluster.get(WORKFLOW, run.namespace, run.workflow)
-        except NotFound:
-            return None
-        except Forbidden:
-            return (
-                f"Lease {self._name} is held by Workflow {holder} of another installation, whose state cannot be read: "
-                f"it is never taken over; when it has ended: kubectl -n {self._namespace} patch lease {self._name} "
-                """--type merge -p '{"spec":{"holderIdentity":""}}'"""
-            )
-        if text(workflow, "metadata", "uid") != run.uid or text(workflow, "status", "phase") in FINISHED:
-            return None
-        return f"Lease {self._name} is held by Workflow {run.namespace}/{run.workflow}, which is running"
 
     # -- the Lease object
 

@@ -7,7 +7,7 @@ from tests.meta.seeded.bug import Bug
 REMEDIATION = "guards/core/remediation/advice.py"
 PREFLIGHT = "guards/core/rollout/preflight.py"
 REFUSALS = "guards/core/rollout/rules/requirements.py"
-OUTCOME = "guards/kube/argo/workflow.py"
+RUN_STATUS = "guards/kube/argo/run_status.py"
 L, F = "tests/guards/runner/remediation/test_ladder.py::", "tests/guards/runner/remediation/test_fence.py::"
 
 BUGS = (
@@ -41,7 +41,7 @@ BUGS = (
     ),
     Bug(
         "f-phase-ignored",
-        OUTCOME,
+        RUN_STATUS,
         'if phase != "Running" or shutdown:',
         "if shutdown:",
         F + "test_pod_that_outlives_its_workflow_or_step_does_not_remediate",

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.queue import waiting_since
-from guards.kube.argo.workflow import is_suspended
+from guards.kube.argo.run_status import is_suspended
 from guards.kube.fields import created, describe, instant, label, text
-from guards.kube.lease.lock import FINISHED, Holder
+from guards.kube.lease.holder import FINISHED, Holder
 from guards.kube.ports import Object
 from guards.shared.durations import format_duration
 from guards.shared.naming import lease_name

@@ -16,7 +16,8 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import attempts, read_steps
-from guards.kube.argo.workflow import of_message, result_of_run, why_not_running
+from guards.kube.argo.run_status import why_not_running
+from guards.kube.argo.workflow import of_message, result_of_run
 from guards.kube.errors import KubeError, Malformed, NotFound, Unreachable
 from guards.kube.ports import Clock
 from tests.guards.kube.argo.test_outcome import ME

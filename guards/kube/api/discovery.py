@@ -1,0 +1,67 @@
+"""Find out which API versions and kinds the API server serves, and cache the results.
+
+Cluster API and its providers can be upgraded during a run, which may add or remove a version. A group is therefore
+discovered again if none of the wanted versions is cached, and after the client has called `invalidate`.
+"""
+
+from guards.kube.access import Kind
+from guards.kube.api import answers
+from guards.kube.api.calls import Calls
+from guards.kube.errors import NotFound, NotServed
+
+
+class Discovery:
+    """A cache in front of the API server's discovery endpoints under `/apis`."""
+
+    def __init__(self, calls: Calls) -> None:
+        self._calls = calls
+        self._served: dict[str, tuple[str, ...]] = {}
+        """The served versions of each API group."""
+        self._kinds: dict[tuple[str, str], Kind] = {}
+        """The discovered kinds, by API group and name."""
+
+    def served_version(self, kind: Kind) -> str:
+        """Return the first of `kind.versions` that the server serves. Raises NotServed."""
+        served = self._served.get(kind.group, ())
+        if not any(version in served for version in kind.versions):  # an upgrade may have added one
+            served = self._discover(kind.group, kind.name)
+        for version in kind.versions:
+            if version in served:
+                return version
+        raise NotServed(
+            f"{kind.name}: {kind.group} is served at {', '.join(served)}; this program reads {', '.join(kind.versions)}"
+        )
+
+    def find_kind(self, group: str, name: str) -> Kind:
+        """Return the named kind with its plural, at the first version that has it. Raises NotServed."""
+        served = self._served.get(group) or self._discover(group, name)
+        cached = self._kinds.get((group, name))
+        if cached is not None and cached.versions[0] in served:
+            return cached
+        for version in served:
+            if resource := self._resource_of(group, version, name):
+                kind = self._kinds[group, name] = Kind(name, group, resource, (version,))
+                return kind
+        raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
+
+    def invalidate(self, group: str) -> None:
+        """Drop the cached versions of an API group."""
+        self._served.pop(group, None)
+
+    def _discover(self, group: str, name: str) -> tuple[str, ...]:
+        if not group:
+            return ("v1",)  # the core group has no other version, and is discovered elsewhere
+        action = f"discover {group}"
+        try:
+            answer = self._calls.read(f"/apis/{group}", action)
+        except NotFound as error:
+            raise NotServed(f"{name}: no API group {group}: is its controller installed? ({error})") from error
+        self._served[group] = answers.group_versions(answer, action)
+        return self._served[group]
+
+    def _resource_of(self, group: str, version: str, name: str) -> str:
+        action = f"discover {group}/{version}"
+        try:
+            return answers.resource(self._calls.read(f"/apis/{group}/{version}", action), action, name)
+        except NotFound:
+            return ""  # this version was removed between two requests

@@ -1,0 +1,61 @@
+"""Read from a Workflow whether its run may continue, or has been stopped or suspended.
+
+A pod keeps running when an operator suspends its Workflow, and can even outlive the Workflow. A step therefore
+checks its own Workflow before it grants a permit or remediates a machine.
+"""
+
+from datetime import timedelta
+
+from guards.kube.argo.nodes import read_steps
+from guards.kube.errors import Malformed
+from guards.kube.fields import annotation, flag, seconds, text
+from guards.kube.ports import Object
+from guards.parameters import Parameters
+from guards.shared.naming import STOP_AFTER_MACHINE
+
+
+def why_not_running(workflow: Object, parameters: Parameters, step: str) -> str | None:
+    """Return why this pod may no longer change anything, or None if it may.
+
+    Examples: its step has already finished, or its Workflow was stopped.
+    """
+    where = f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name}"
+    if text(workflow, "metadata", "uid") != parameters.workflow_uid:
+        return f"{where} was recreated with another UID"
+    phase = text(workflow, "status", "phase")
+    shutdown = text(workflow, "spec", "shutdown")
+    if phase != "Running" or shutdown:
+        return f"{where} is {shutdown or phase or 'without a phase'}, must be Running"
+    if is_suspended(workflow):
+        return f"{where} is suspended"
+    phases = (latest.phase for latest in read_steps(workflow) if latest.name == step)
+    step_phase = next(phases, "not among its nodes")
+    if step_phase not in ("Running", "Pending"):
+        return f"{where}: step {step} is {step_phase}, must be Running"
+    return None
+
+
+def why_not_rolling(workflow: Object, parameters: Parameters, step: str) -> str | None:
+    """Return why this pod may not take a further machine down, or None if it may."""
+    if stops_after_machine(workflow):
+        return f"Workflow {parameters.workflow_namespace}/{parameters.workflow_name} stops after the current machine"
+    return why_not_running(workflow, parameters, step)
+
+
+def deadline_of(workflow: Object) -> timedelta:
+    """Return the `activeDeadlineSeconds` of a Workflow or a WorkflowTemplate, or 0 if it has none."""
+    try:
+        inherited = seconds(workflow, "status", "storedWorkflowTemplateSpec", "activeDeadlineSeconds")
+        return seconds(workflow, "spec", "activeDeadlineSeconds") or inherited or timedelta(0)
+    except Malformed:
+        return timedelta(0)  # it may exceed 32 bits, and only a forecast needs it
+
+
+def is_suspended(workflow: Object) -> bool:
+    """Return whether the Workflow's `spec.suspend` is true. That does not stop running pods. Raises Malformed."""
+    return flag(workflow, "spec", "suspend")
+
+
+def stops_after_machine(workflow: Object) -> bool:
+    """Return whether an operator has asked this run to finish the current machine, and to take no other."""
+    return annotation(workflow, STOP_AFTER_MACHINE) == text(workflow, "metadata", "name")
