@@ -29,7 +29,7 @@ from guards.parameters import (
     VerdictParameters,
 )
 from guards.probes.context import Tools
-from guards.runner.notifier import LONGEST, Receiver
+from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.rounds import run_round
 from guards.runner.secret_url import SecretUrl
@@ -206,6 +206,7 @@ def _workload_monitor(parameters: Parameters, client: Client, tools: Tools, stop
 
 
 def _probe_tools(parameters: Parameters, client: Client, stop: threading.Event) -> Tools:
+    """Return what the precondition probes need: Secrets, talosctl and, to reboot freed hosts, a Talos client."""
     from guards.checks.credentials import mounted
     from guards.talos.sidecar import delivered
 
@@ -229,7 +230,7 @@ def _backstop_services(parameters: BackstopParameters) -> "Surroundings":
             service="the service",
             secret=f"{parameters.workflow_namespace}/{secret}",
             folder=Path(NOTIFY_FOLDER, secret),
-            seconds=LONGEST,
+            seconds=SEND_TIMEOUT_SECONDS,
         )
         return replace(services, ping=url.ping)
     return services

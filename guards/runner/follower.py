@@ -78,10 +78,12 @@ class Follower:
             result = self._poll()
             if result is not None:
                 return result
-            seconds_left = (
-                POLL_SECONDS if timeout is None else (started_at + timeout - self.clock.now()).total_seconds()
-            )
-            if timeout is not None and seconds_left <= 0:
+            if timeout is None:
+                self.clock.wait(POLL_SECONDS)
+                continue
+
+            seconds_left = (started_at + timeout - self.clock.now()).total_seconds()
+            if seconds_left <= 0:
                 return Unfinished(
                     Exit.CLI_TIMEOUT, f"not finished within {format_duration(timeout)}; the run continues"
                 )
@@ -109,6 +111,7 @@ class Follower:
         return result_of(workflow)
 
     def _report_new_waits(self, workflow: Object, notify: Callable[[str], object]) -> None:
+        """Call `notify` if the run has been suspended or queued since the last poll."""
         suspension = suspensions.active(workflow)
         if suspension and suspension != self._last_suspension:
             self._last_suspension = suspension

@@ -29,7 +29,7 @@ from guards.runner.receivers import request
 from guards.runner.secret_url import SecretUrl
 from guards.runner.session import LeaseSession
 
-LONGEST = 5.0
+SEND_TIMEOUT_SECONDS = 5.0
 """The timeout in seconds for sending one message."""
 AGAIN_AFTER = timedelta(minutes=1)
 """How long all sending pauses after a failed delivery. It is also the interval at which alerts are refreshed."""
@@ -52,7 +52,7 @@ class Receiver:
 
     def send(self, message: Message) -> str | None:
         """Send the message. Return None if its delivery is confirmed, otherwise the reason why not."""
-        url = SecretUrl(service=self.form, secret=self.secret, folder=self.folder, seconds=LONGEST)
+        url = SecretUrl(service=self.form, secret=self.secret, folder=self.folder, seconds=SEND_TIMEOUT_SECONDS)
         return url.send("POST", partial(request, self.form, message=message))
 
 

@@ -107,6 +107,7 @@ class Poller:
         return replace(self.observer.poll(), heartbeats=self.heartbeats())
 
     def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
+        """Read one snapshot, with `kinds` listed again, and add the results of the probes and monitors."""
         if self.prober:
             snapshot = self._read_with_preconditions(self.prober, kinds, fresh=fresh)
         else:

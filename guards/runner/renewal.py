@@ -78,10 +78,9 @@ class Renewal:
 
         has_fresh_lists = poll.snapshot.whole or self._relisted
         updated_permits = renewed(poll, self._server_now, extend=confirmed and has_fresh_lists and self._is_due)
-        is_unchanged = [permit.expires_at for permit in updated_permits] == [
-            permit.expires_at for permit in stored_permits
-        ]
-        return stored_permits if is_unchanged else updated_permits
+        old_expiries = [permit.expires_at for permit in stored_permits]
+        new_expiries = [permit.expires_at for permit in updated_permits]
+        return stored_permits if new_expiries == old_expiries else updated_permits
 
     def is_tied(self, poll: Poll, sets: Mapping[str, str]) -> bool:
         """Return whether the pools were tied to `sets` before this poll, and stay so until a grant is stored."""

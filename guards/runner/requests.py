@@ -72,9 +72,8 @@ def with_missed_ending(
         return record
 
     ended_at = instant(workflow, "status", "finishedAt") or last_seen_at
-    result = judge(
-        workflow, parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
-    )
+    run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
+    result = judge(workflow, run_parameters)
     return with_ending(record, submission.uid, ending_of(workflow, result, last_run, ended_at), ended_at)
 
 

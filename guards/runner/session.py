@@ -234,6 +234,7 @@ class LeaseSession:
         return outcome
 
     def _acquire(self) -> None:
+        """Try to acquire the Lease, unless it is held or lost for good. A failure is only logged."""
         if self.fence.held or self.fence.lost:
             return
         try:

@@ -94,6 +94,7 @@ def _start_and_follow(
 
 
 def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: str) -> Object:
+    """Create the run's Workflow and return it. If an earlier pod has just created it, return that one."""
     namespace = parameters.workflow_namespace
     _require_mutex_free(cluster, parameters)
     template = _read_template(cluster, parameters)
@@ -106,6 +107,7 @@ def _create_run(cluster: ManagementCluster, parameters: SubmitParameters, name: 
 
 
 def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters) -> None:
+    """Refuse if the user's Workflow holds the cluster's mutex around this step, which would deadlock the run."""
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     if mutex.held_around(workflow, parameters.node, parameters.cluster_namespace, parameters.cluster_name):
         cause = (

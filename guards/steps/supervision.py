@@ -149,6 +149,7 @@ def _late_refusal(
 def _open_session(
     environment: Environment, parameters: Parameters, scope: Scope, poller: Poller, start: _StartupState
 ) -> LeaseSession:
+    """Create the step's Lease session, and reacquire the Lease if the run is already under way."""
     session = LeaseSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit(start.lease_state)
     if not start.has_lease:
@@ -184,7 +185,12 @@ def _new_remediator(
     if parameters.remediate is Remediate.REBOOT_DELETE:
         poller.reachable(lambda: require_permissions(environment, [MACHINE], parameters.cluster_namespace, ["delete"]))
     return Remediator(
-        environment.cluster, environment.clock, environment.journal, environment.talos, session, poller.relist
+        cluster=environment.cluster,
+        clock=environment.clock,
+        journal=environment.journal,
+        talos=environment.talos,
+        session=session,
+        relist=poller.relist,
     )
 
 

@@ -70,6 +70,7 @@ def prepared(poll: Poll, attempt: Attempt) -> tuple[Poll, Pool]:
 
 
 def _simulate_pool(attempt: Attempt) -> Pool:
+    """Return the pool with the attempt's replicas, order of removal and MachineSets."""
     pool = replace(attempt.pool, replicas=attempt.pool.replicas + attempt.scales_by)
     if attempt.marks:
         target_names = attempt.target_names
@@ -83,6 +84,7 @@ def _simulate_pool(attempt: Attempt) -> Pool:
 
 
 def _simulate_machines(snapshot: Snapshot, attempt: Attempt) -> tuple[Machine, ...]:
+    """Return all machines, with the attempt's annotations and new template applied to those of its pool."""
     target_names = attempt.target_names
     pool_machines_by_uid = {}
     for machine in snapshot.machines_in(attempt.pool):

@@ -39,9 +39,8 @@ def offer(poll: Poll, attempt: Attempt) -> Remedy:
         steps += instruction
 
     *earlier_steps, submit_step = steps
-    return new_run(
-        submit_step.command, *earlier_steps, text=submit_step.text, loss=_assess_risk(poll, attempt, named_machines)
-    )
+    risk = _assess_risk(poll, attempt, named_machines)
+    return new_run(submit_step.command, *earlier_steps, text=submit_step.text, loss=risk)
 
 
 def _instructions_before_the_run(poll: Poll, attempt: Attempt, named_machines: Sequence[str]) -> Iterator[list[Step]]:

@@ -125,10 +125,8 @@ def _target_variants(
             yield scale_downs
     else:
         empty_and_outdated = tuple(machine for machine in empty if machine.outdated)
-        yield (
-            _attempts_for_targets(base, empty_and_outdated, _replacement_targets(base, with_data, named_machines))
-            + scale_downs
-        )
+        replaceable = _replacement_targets(base, with_data, named_machines)
+        yield _attempts_for_targets(base, empty_and_outdated, replaceable) + scale_downs
 
 
 def _attempts_for_targets(base: Attempt, *groups: _Targets) -> list[Attempt]:

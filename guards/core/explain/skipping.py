@@ -24,11 +24,8 @@ from guards.shared.remedies import Remedy, Risk
 def as_stored(poll: Poll, record: Replacement) -> Replacement | None:
     """Return the record as the RolloutPermit has it, or None if it has none for the same removed machine."""
     for stored_record in gate_of(poll.snapshot).records.replacements:
-        if (
-            stored_record.departed_at
-            and stored_record.name == record.name
-            and stored_record.departed == record.departed
-        ):
+        is_same = stored_record.name == record.name and stored_record.departed == record.departed
+        if is_same and stored_record.departed_at:
             return stored_record
     return None
 

@@ -19,7 +19,7 @@ from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import last_run
 from guards.core.rollout.rules.outlook import next_scope
 from guards.core.rollout.rules.stopping import replacements_to_finish
-from guards.core.rollout.tracking.attention import REMINDER
+from guards.core.rollout.tracking.attention import REMINDER_INTERVAL
 from guards.core.rollout.tracking.completion import work_left
 from guards.core.verdict import Finding
 from guards.core.wording import few
@@ -67,7 +67,7 @@ def is_due(notice: Notice, record: RequestRecord, now: datetime) -> bool:
     """Return whether the notice has never been sent, or was sent long enough ago for a reminder."""
     sent_at = record.notified.get(notice.topic)
     # After the clock was set back, the time can be far in the future.
-    return sent_at is None or abs(now - sent_at) >= (WEEKLY if notice.is_deliberate else REMINDER)
+    return sent_at is None or abs(now - sent_at) >= (WEEKLY if notice.is_deliberate else REMINDER_INTERVAL)
 
 
 def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:

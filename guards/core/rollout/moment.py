@@ -72,11 +72,9 @@ def _missing_replica_findings(poll: Poll) -> list[Finding]:
 def _relevant_budgets(poll: Poll) -> list[Counts]:
     """Return the counts of the run's budgets. For a workers-only run, add those of the control plane."""
     other_scope_counts = other_budget(poll)
-    return (
-        [*budgets(poll), other_scope_counts]
-        if other_scope_counts and other_scope_counts.label == Scope.CONTROL_PLANE
-        else [*budgets(poll)]
-    )
+    if other_scope_counts and other_scope_counts.label == Scope.CONTROL_PLANE:
+        return [*budgets(poll), other_scope_counts]
+    return list(budgets(poll))
 
 
 def _permits_over_budget(poll: Poll) -> list[Finding]:
@@ -107,6 +105,7 @@ def _why_status_is_unknown(poll: Poll) -> list[Finding]:
 
 
 def _why_status_is_stale(poll: Poll) -> list[Finding]:
+    """Return a finding if the workload API is unreachable, or a machine's status is out of date."""
     cluster = f"Cluster {poll.snapshot.cluster.name}"
     check = (commands.check_cluster(poll),)
     if is_unreachable(poll.snapshot):

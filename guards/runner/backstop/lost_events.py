@@ -80,6 +80,7 @@ def _is_assigned_to_this_step(parameters: BackstopParameters, generation: Contro
 def _check_control_plane(
     cluster: ManagementCluster, clock: Clock, parameters: BackstopParameters, generation: ControlPlaneGeneration
 ) -> Report:
+    """Start the run for this generation, unless it exists, is already recorded, or triggers are disabled."""
     name = f"{generation.namespace}/{generation.cluster}"
     if name in parameters.skip_clusters:
         return Report(f"{generation} has `trigger: false`")

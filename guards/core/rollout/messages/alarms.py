@@ -17,7 +17,7 @@ from guards.core.rollout.messages.notifications import Message, held_lead, urgen
 from guards.core.rollout.rules.budget import violations
 from guards.core.rollout.rules.counts import spare
 from guards.core.rollout.rules.down_machines import budget_left
-from guards.core.rollout.tracking.attention import REMINDER, held_for
+from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, held_for
 from guards.core.verdict import Finding, led_by
 from guards.core.wording import with_causes
 from guards.shared.naming import PATIENCE
@@ -49,7 +49,7 @@ def alarms(poll: Poll) -> Iterator[Message]:
 
 def _stall_alarm(poll: Poll, budget_violations: list[Finding]) -> Message:
     """Return the daily reminder for a run that stays held although it has no deliberate wait."""
-    days_held = held_for(poll) // REMINDER
+    days_held = held_for(poll) // REMINDER_INTERVAL
     key = f"held {poll.run_state.held_since} {days_held}"
     reasons = [*budget_violations, *budget_left(poll)] or outline(poll)
     causes = led_by([*remedies(poll, active=True), commands.see_explain(poll)], reasons)

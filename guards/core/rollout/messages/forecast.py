@@ -100,9 +100,10 @@ def _estimate_time_left(poll: Poll) -> timedelta:
     """Estimate the rest of the rollout from the replacement times that have been measured."""
     median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_times.items() if times}
     default_time = median_low(median_by_pool.values()) if median_by_pool else PER_MACHINE
-    times = {
-        pool: count * median_by_pool.get(pool.reference, default_time) for pool, count in _pending_counts(poll).items()
-    }
+
+    times = {}
+    for pool, count in _pending_counts(poll).items():
+        times[pool] = count * median_by_pool.get(pool.reference, default_time)
     if poll.parameters.enforce:
         return total_time(poll, times)
     return max(times.values(), default=timedelta(0))  # without the gate, all pools roll at once

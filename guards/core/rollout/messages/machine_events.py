@@ -42,6 +42,7 @@ def observe(poll: Poll) -> dict[str, Observed]:
 
 
 def _machine_state(machine: Machine, poll: Poll) -> State:
+    """Classify the machine. UNSEEN means that an outage of the workload API hides its state."""
     if machine.deleting_since is not None:
         return State.DELETING
     if counts_as_ready(machine, poll):
@@ -60,10 +61,9 @@ def _build_observation(machine: Machine, state: State, poll: Poll) -> Observed:
         return Observed(state, scope, machine.pool)
 
     # Convert the API server's timestamps to this pod's clock, which all other events use.
-    clock_offset = poll.snapshot.server_ahead
-    return Observed(
-        state, scope, machine.pool, created=machine.created_at - clock_offset, ready=machine.ready_since - clock_offset
-    )
+    created_at = machine.created_at - poll.snapshot.server_ahead
+    ready_at = machine.ready_since - poll.snapshot.server_ahead
+    return Observed(state, scope, machine.pool, created=created_at, ready=ready_at)
 
 
 def changes(at: datetime, before: Mapping[str, Observed] | None, after: Mapping[str, Observed]) -> Iterator[Event]:

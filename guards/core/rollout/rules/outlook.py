@@ -147,11 +147,8 @@ def _repairs_of_another_run(poll: Poll, next_turn: Turn | None) -> Iterator[Find
         if not turn.hold or turn.hold.rule not in ("scope", "new-run"):
             continue
         for removal in turn.removals:
-            if (
-                removal.machines
-                and goes_first(poll, turn.pool, removal)
-                and _waits_for_repair(poll, next_turn, removal)
-            ):
+            has_priority = bool(removal.machines) and goes_first(poll, turn.pool, removal)
+            if has_priority and _waits_for_repair(poll, next_turn, removal):
                 run = new_run(commands.submit(poll, scope=Scope.ALL))
                 yield Finding("new-run", f"{removal} must be replaced first", turn.pool.reference, remedies=(run,))
 

@@ -109,9 +109,8 @@ def _wait_finding(poll: Poll, awaited: str, until: datetime) -> Finding:
 
     suggestions = remedies(poll, active=True) if any(violations(poll)) else ()
     run_remedies = tuple(remedy for remedy in suggestions if remedy.ends_with_a_run and not remedy.is_last_resort)
-    return Finding(
-        "", f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate_note}", remedies=run_remedies[:1]
-    )
+    text = f"waiting for {awaited}, at most until {shown_until:%H:%M} UTC{gate_note}"
+    return Finding(rule="", text=text, remedies=run_remedies[:1])
 
 
 def _may_recover(counts: Counts, poll: Poll) -> bool:
@@ -125,9 +124,8 @@ def _may_recover(counts: Counts, poll: Poll) -> bool:
     if any(is_open(poll.snapshot, pool) for pool in poll.pools):
         return False
 
-    lost_count = sum(
-        machine.deleting_since is not None or not may_come_back(machine, poll) for machine in counts.not_ready
-    )
+    recovering = [machine for machine in living(counts.not_ready) if may_come_back(machine, poll)]
+    lost_count = len(counts.not_ready) - len(recovering)
     members_down = sum(counts_as_down(machine, poll) for machine in poll.snapshot.machines_of(Scope.CONTROL_PLANE))
     return lost_count <= counts.allowed and members_down <= budget_of(poll, Scope.CONTROL_PLANE)
 
@@ -139,9 +137,7 @@ def _is_growing(counts: Counts, poll: Poll, lease_state: LeaseState) -> bool:
     """
     pinned = lease_state.progress.pinned if lease_state.progress else {}
     added_count = sum(max(0, pool.replicas - pinned[pool.uid].replicas) for pool in poll.pools if pool.uid in pinned)
-    starting_count = sum(
-        may_be_starting(machine, poll) for machine in counts.not_ready if machine.deleting_since is None
-    )
+    starting_count = sum(may_be_starting(machine, poll) for machine in living(counts.not_ready))
     # In enforce mode the gate stays closed during the wait, so every starting machine can be assumed to be an added
     # one.
     if poll.parameters.enforce:

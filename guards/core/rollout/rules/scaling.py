@@ -17,13 +17,13 @@ from guards.parameters import Scope
 
 def is_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """Return whether a change of replicas explains every machine that is missing, starting or surplus."""
-    uneven_pools = [
-        pool for pool in poll.pools if _count_shortfall(poll, pool) or len(_machines(poll, pool)) != pool.replicas
-    ]
-    all_explained = all(
-        not _count_shortfall(poll, pool) or _has_grown(poll, pool, lease_state) for pool in uneven_pools
-    )
-    return bool(uneven_pools) and all_explained and not is_unreachable(poll.snapshot)
+    short_pools = [pool for pool in poll.pools if _count_shortfall(poll, pool)]
+    if not all(_has_grown(poll, pool, lease_state) for pool in short_pools):
+        return False
+
+    has_wrong_size = any(len(_machines(poll, pool)) != pool.replicas for pool in poll.pools)
+    is_changing = bool(short_pools) or has_wrong_size
+    return is_changing and not is_unreachable(poll.snapshot)
 
 
 def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
@@ -33,9 +33,8 @@ def may_be_scaling(poll: Poll, lease_state: LeaseState) -> bool:
     """
     for scope in poll.scopes:
         short_pools = [pool for pool in poll.snapshot.pools_of(scope) if _count_shortfall(poll, pool)]
-        lost_count = sum(
-            _count_shortfall(poll, pool) for pool in short_pools if _cannot_have_grown(poll, pool, lease_state)
-        )
+        unexplained_pools = [pool for pool in short_pools if _cannot_have_grown(poll, pool, lease_state)]
+        lost_count = sum(_count_shortfall(poll, pool) for pool in unexplained_pools)
         has_timed_out = poll.now - poll.run_state.started_at >= poll.progress_timeout(scope)
         if short_pools and (has_timed_out or lost_count > budget_of(poll, scope)):
             return False

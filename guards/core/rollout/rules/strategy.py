@@ -76,6 +76,7 @@ def _check_control_plane(pool: Pool) -> Iterator[Finding]:
 
 
 def _check_workers(pool: Pool) -> Iterator[Finding]:
+    """Yield a finding unless `maxSurge` amounts to no machine, and one unless `maxUnavailable` amounts to one."""
     surge = resolve(pool.strategy.max_surge, pool.replicas, default=1, up=True)
     unavailable = resolve(pool.strategy.max_unavailable, pool.replicas, default=0, up=False)
     if surge == 0 and unavailable == 0:

@@ -199,10 +199,11 @@ def _count_and_list(state: str, machines: list[str]) -> str:
 
 def _with_reasons(machines: list[Machine]) -> list[str]:
     length_per_machine = REASONS_LIMIT // min(len(machines), NAMED)
-    return [
-        f"{machine.name}: {printable(waits_for(machine), length_per_machine)}".removesuffix(": ")
-        for machine in machines
-    ]
+    descriptions = []
+    for machine in machines:
+        reason = printable(waits_for(machine), length_per_machine)
+        descriptions.append(f"{machine.name}: {reason}".removesuffix(": "))
+    return descriptions
 
 
 def waits_for(machine: Machine) -> str:

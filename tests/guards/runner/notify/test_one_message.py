@@ -25,7 +25,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
 ) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
     monkeypatch.setattr("guards.runner.secret_url.Transport", transport)
-    monkeypatch.setattr(notify, "LONGEST", 3)
+    monkeypatch.setattr(notify, "SEND_TIMEOUT_SECONDS", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
     assert (
         notify.Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(last_message(ASKED, END, NOON))
