@@ -3,7 +3,7 @@
 Whoever writes such a Secret must not be able to make the step run a program or send a local file, for example through a
 kubeconfig. A Secret's content never appears in messages.
 
-The parameter `where` names a credential's location for error messages, as in `key default.homelab of Secret NAME`.
+The parameter `origin` names a credential's location for error messages, as in `key default.homelab of Secret NAME`.
 """
 
 import base64
@@ -23,10 +23,11 @@ Secrets = Callable[[str, str], bytes | None]
 Raises Unusable if the Secret cannot be read.
 """
 
-_SUPPORTED = {
+_SUPPORTED_KEYS = {
     "cluster": {"server", "certificate-authority-data", "tls-server-name", "disable-compression", "extensions"},
     "user": {"token", "client-certificate-data", "client-key-data", "extensions"},
 }
+"""The keys that a kubeconfig may use. Other keys, such as `exec` or `tokenFile`, can run programs or read files."""
 
 
 def mounted(folder: Path) -> Secrets:
@@ -43,30 +44,33 @@ def mounted(folder: Path) -> Secrets:
     return read
 
 
-def from_kubeconfig(content: bytes, where: str, folder: Path) -> Endpoint:
+def from_kubeconfig(content: bytes, origin: str, folder: Path) -> Endpoint:
     """Return the current context of a self-contained kubeconfig. Its PEM files are written into `folder`."""
-    cluster, user = _current_context(content, where)
+    cluster, user = _current_context(content, origin)
     for kind, entry in (("cluster", cluster), ("user", user)):
-        refused = sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED[kind])
-        if refused:
-            raise Unusable(f"{where} uses {', '.join(refused)}; expected an embedded CA, and a token or certificate")
-    if not str(cluster.get("server")).startswith("https://") or "@" in cluster["server"]:
-        raise Unusable(f"{where} has no server of the form https://HOST:PORT")
-    if not user.get("token") and not (user.get("client-certificate-data") and user.get("client-key-data")):
-        raise Unusable(f"{where} has neither a token nor a client certificate with its key")
+        bad_keys = sorted(str(key) for key, value in entry.items() if value and key not in _SUPPORTED_KEYS[kind])
+        if bad_keys:
+            raise Unusable(f"{origin} uses {', '.join(bad_keys)}; expected an embedded CA, and a token or certificate")
 
-    def pem(entry: dict[str, Any], key: str) -> str | None:
+    if not str(cluster.get("server")).startswith("https://") or "@" in cluster["server"]:
+        raise Unusable(f"{origin} has no server of the form https://HOST:PORT")
+    has_certificate = user.get("client-certificate-data") and user.get("client-key-data")
+    if not user.get("token") and not has_certificate:
+        raise Unusable(f"{origin} has neither a token nor a client certificate with its key")
+
+    def write_pem(entry: dict[str, Any], key: str) -> str | None:
         try:
-            return written(folder / key, base64.b64decode(entry[key]) if entry.get(key) else None)
+            decoded = base64.b64decode(entry[key]) if entry.get(key) else None
+            return written(folder / key, decoded)
         except (TypeError, ValueError):
-            raise Unusable(f"{where}: {key} is not base64") from None
+            raise Unusable(f"{origin}: {key} is not base64") from None
 
     return Endpoint(
         cluster["server"],
-        bearer(str(user.get("token") or ""), where),
-        ca=pem(cluster, "certificate-authority-data"),
-        certificate=pem(user, "client-certificate-data"),
-        key=pem(user, "client-key-data"),
+        bearer(str(user.get("token") or ""), origin),
+        ca=write_pem(cluster, "certificate-authority-data"),
+        certificate=write_pem(user, "client-certificate-data"),
+        key=write_pem(user, "client-key-data"),
         server_name=str(cluster.get("tls-server-name") or "") or None,
     )
 
@@ -79,31 +83,34 @@ def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
     return base64.b64decode(authority), base64.b64decode(client)
 
 
-def _current_context(content: bytes, where: str) -> tuple[dict[str, Any], dict[str, Any]]:
+def _current_context(content: bytes, origin: str) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the cluster and the user of a kubeconfig's current context."""
     document = None
-    with suppress(yaml.YAMLError, ValueError, RecursionError):  # the parser's message quotes the line
+    # The parser's error is dropped, because it quotes the faulty line, which may contain a token.
+    with suppress(yaml.YAMLError, ValueError, RecursionError):
         document = yaml.safe_load(content)
     if not isinstance(document, dict):
-        raise Unusable(f"{where} is not a kubeconfig")
-    context = _entry(document, "context", document.get("current-context"), where)
-    cluster = _entry(document, "cluster", context.get("cluster"), where)
-    user = _entry(document, "user", context.get("user"), where)
+        raise Unusable(f"{origin} is not a kubeconfig")
+
+    context = _find_entry(document, "context", document.get("current-context"), origin)
+    cluster = _find_entry(document, "cluster", context.get("cluster"), origin)
+    user = _find_entry(document, "user", context.get("user"), origin)
     return cluster, user
 
 
-def bearer(token: str, where: str) -> Callable[[], str | None]:
+def bearer(token: str, origin: str) -> Callable[[], str | None]:
     """Return an `Endpoint.authorization` that sends this token, or no header if the token is empty."""
-    header = sendable(f"Bearer {token.strip()}", where) if token else None
+    header = sendable(f"Bearer {token.strip()}", origin) if token else None
     return lambda: header
 
 
-def basic(username: bytes, password: bytes, where: str) -> Callable[[], str | None]:
+def basic(username: bytes, password: bytes, origin: str) -> Callable[[], str | None]:
     """Return an `Endpoint.authorization` for HTTP basic authentication. Raise Unusable if the login is invalid."""
     if not username or not password:
-        raise Unusable(f"{where} has no {'password' if username else 'username'}; basic authentication needs both keys")
+        missing_key = "password" if username else "username"
+        raise Unusable(f"{origin} has no {missing_key}; basic authentication needs both keys")
     if b":" in username:
-        raise Unusable(f"{where}: username contains a colon, which basic authentication does not allow")
+        raise Unusable(f"{origin}: username contains a colon, which basic authentication does not allow")
     header = f"Basic {base64.b64encode(username + b':' + password).decode()}"
     return lambda: header
 
@@ -116,7 +123,7 @@ def written(path: Path, content: bytes | None) -> str | None:
     return str(path)
 
 
-def _entry(document: dict[str, Any], kind: str, name: object, where: str) -> dict[str, Any]:
+def _find_entry(document: dict[str, Any], kind: str, name: object, origin: str) -> dict[str, Any]:
     """Return the settings of the kubeconfig's context, cluster or user with this name."""
     entries = document.get(f"{kind}s")
     if name and isinstance(entries, list):
@@ -126,4 +133,4 @@ def _entry(document: dict[str, Any], kind: str, name: object, where: str) -> dic
             settings = entry.get(kind)
             if isinstance(settings, dict):
                 return settings
-    raise Unusable(f"{where} has no current {kind}")
+    raise Unusable(f"{origin} has no current {kind}")

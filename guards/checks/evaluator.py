@@ -23,6 +23,7 @@ class Evaluator:
     cluster_namespace: str
     cluster_name: str
     management: Connection
+    """The connection to the management cluster."""
     secrets: Secrets
     timeout: float = TIMEOUT
     _expression: Expression | None = field(default=None, init=False)
@@ -32,6 +33,7 @@ class Evaluator:
         self._workload = WorkloadCluster(self.cluster_namespace, self.cluster_name, self.secrets)
 
     def __call__(self) -> Outcome:
+        """Evaluate the check once. A faulty credential or expression fails it, and a failed request gives UNKNOWN."""
         source = self.check.source
         try:
             if isinstance(source, PrometheusCheck):
@@ -52,12 +54,15 @@ class Evaluator:
         from guards.checks.linstor import health, reading
 
         with self._workload.session(source.secret, self.timeout) as client:
-            return health.evaluate(reading.read_state(client, source.linstor_namespace), source.may_be_missing)
+            state = reading.read_state(client, source.linstor_namespace)
+            return health.evaluate(state, source.may_be_missing)
 
     def _evaluate_objects(self, source: ObjectCheck) -> Outcome:
+        """Evaluate a CEL check: in the workload cluster if it names a Secret, otherwise in the management cluster."""
         if self._expression is None:
             self._expression = Expression(source.expression)
         expression = self._expression
+
         if source.secret:
             with self._workload.session(source.secret, self.timeout) as client:
                 return objects.evaluate(source, expression, client, source.namespace)

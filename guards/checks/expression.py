@@ -41,20 +41,23 @@ class Expression:
             from cel_expr_python import cel
         except ImportError as error:
             raise CelMissing from error
+
         variables = {"object": cel.Type.Map(cel.Type.STRING, cel.Type.DYN), "now": cel.Type.TIMESTAMP}
         self._environment = cel.NewEnv(variables=variables)
         try:
             self._program = self._environment.compile(text)
         except RuntimeError as error:
-            bare = _BARE_FIELD.search(str(error))
-            hint = f"; fields start at `object`: write object.{bare[1]}" if bare else ""
+            bare_field = _BARE_FIELD.search(str(error))
+            hint = f"; fields start at `object`: write object.{bare_field[1]}" if bare_field else ""
             raise ValueError(f"not valid CEL: {_error_message(error)}{hint}") from error
+
         return_type = self._program.return_type()
         if return_type not in (cel.Type.BOOL, cel.Type.DYN):
             raise ValueError(f"the expression returns {return_type.name().lower()}, expected a boolean")
-        self._boolean = cel.Type.BOOL
-        self._error = cel.Type.ERROR
-        self._fields = tuple(dict.fromkeys(path[1:] for path in _FIELD.findall(text)))
+
+        self._bool_type = cel.Type.BOOL
+        self._error_type = cel.Type.ERROR
+        self._field_paths = tuple(dict.fromkeys(path[1:] for path in _FIELD.findall(text)))
         self._literals = frozenset(literal for _, literal in _LITERAL.findall(text))
         self._has_variables = bool(re.search(rf"\b({'|'.join(variables)})\b", text))
 
@@ -64,19 +67,21 @@ class Expression:
             result = self._program.eval(data={"object": item, "now": now})
         except (RuntimeError, ValueError, OverflowError) as error:
             return f"error: {_error_message(error)}"
-        if result.type() == self._error:
+
+        if result.type() == self._error_type:
             return f"error: {_error_message(result.value())}"
-        if result.type() != self._boolean:
+        if result.type() != self._bool_type:
             return f"the result is a {result.type().name().lower()}, not a boolean"
         if result.value() is True:
             return None
         return self._explain(item) or "false"
 
     def _explain(self, item: Object) -> str:
+        """Describe the fields that the expression reads in this object, to show why the result is false."""
         parts: list[str] = []
-        for path in self._fields:
-            # A field that is only the way to another one, as in `has(object.status)`, would report too much.
-            is_parent = any(other.startswith(f"{path}.") for other in self._fields)
+        for path in self._field_paths:
+            # If an expression reads both `object.status` and `object.status.phase`, only the phase is reported.
+            is_parent = any(other.startswith(f"{path}.") for other in self._field_paths)
             if not is_parent:
                 parts += reasons(path, _value_at(item, path), self._literals)
         parts.append(self.values(item))
@@ -85,14 +90,14 @@ class Expression:
     def is_never_true(self) -> bool:
         """Return whether the expression can never be true, whatever the values of `object` and `now`."""
         result = self._program.eval(data={})
-        if result.type() == self._error:
+        if result.type() == self._error_type:
             return not self._has_variables
         return result.value() is not True
 
     def values(self, item: Object) -> str:
         """Format the object's scalar fields that the expression refers to, such as `status.phase="Ready"`."""
         pairs = []
-        for path in self._fields:
+        for path in self._field_paths:
             value = _value_at(item, path)
             if isinstance(value, str | int | float):
                 pairs.append(f"{path}={printable(json.dumps(value, ensure_ascii=False), 60)}")

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from guards.checks.outcome import SEEN_LIMIT, Unusable
 from guards.checks.session import WorkloadCluster
 from guards.core.heartbeats import INTERVAL, TIMEOUT, Heartbeats, NodeLease, Pulse, after_read
-from guards.kube.access import LEASE
+from guards.kube.access import ANY_LABELS, LEASE
 from guards.kube.errors import KubeError
 from guards.kube.fields import required, spec_changed_at, text, whole
 from guards.kube.ports import Clock, Object
@@ -33,16 +33,17 @@ def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
         def read(item: Object) -> NodeLease:
             return read_lease(item, client.now() + client.server_ahead())
 
-        return client.list(LEASE, HEARTBEATS[0].namespace, "", read)
+        return client.list(LEASE, HEARTBEATS[0].namespace, ANY_LABELS, read)
 
 
 def read_lease(item: Object, server_time: datetime) -> NodeLease:
-    written = spec_changed_at(item)
+    """Parse a Node's Lease. Its age is measured on the API server's clock, because the kubelet's may be wrong."""
+    written_at = spec_changed_at(item)
     return NodeLease(
         node=required(item, "metadata", "name"),
         renewal=text(item, "spec", "renewTime"),
         duration=timedelta(seconds=whole(item, "spec", "leaseDurationSeconds") or DEFAULT_DURATION),
-        age=server_time - written if written else None,
+        age=server_time - written_at if written_at else None,
     )
 
 
@@ -63,24 +64,26 @@ class HeartbeatMonitor:
         The thread needs the step's clock, so it must not start before the first poll.
         """
         if not self._started:
-            threading.Thread(target=self._repeat, args=(stop,), name="heartbeats", daemon=True).start()
+            threading.Thread(target=self._refresh_until_stopped, args=(stop,), name="heartbeats", daemon=True).start()
         self._started = True
         return self.latest
 
     def refresh(self) -> None:
-        started = self.clock.now()
+        """Read the Leases once, store the result or the error in `latest`, and call `wake` if something changed."""
+        started_at = self.clock.now()
         before = self.latest
         try:
             leases = self.read()
-            self.latest = after_read(before, leases, started, self.clock.now())
+            self.latest = after_read(before, leases, started_at, self.clock.now())
         except Exception as error:  # a bug must hold the permits, not end the thread unnoticed
             cause = str(error) if isinstance(error, UNREADABLE) else ""
             self.latest = replace(before, error=printable(cause or f"internal error: {error!r}", SEEN_LIMIT))
+
         is_current_again = before.is_outdated(self.clock.now()) and not self.latest.error
         if _has_changed(before, self.latest) or is_current_again:
             self.wake()
 
-    def _repeat(self, stop: threading.Event) -> None:
+    def _refresh_until_stopped(self, stop: threading.Event) -> None:
         while not stop.is_set():
             self.refresh()
             stop.wait(INTERVAL.total_seconds())

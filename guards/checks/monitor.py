@@ -37,25 +37,30 @@ class Monitor:
         """
         if not self._started:
             for check in self.evaluators:
-                threading.Thread(target=self._repeat, args=(check, stop), name=f"check {check}", daemon=True).start()
+                thread = threading.Thread(
+                    target=self._evaluate_until_stopped, args=(check, stop), name=f"check {check}", daemon=True
+                )
+                thread.start()
         self._started = True
         return self.readings()
 
     def evaluate(self, check: Check) -> None:
         """Evaluate one check, store the reading, and call `wake` if the check started or stopped passing."""
-        started = self.clock.now()
-        before = self._latest.get(check)
+        started_at = self.clock.now()
+        previous = self._latest.get(check)
         try:
             outcome = self.evaluators[check]()
         except Exception as error:  # a bug must be seen as a failing check, not end the thread unnoticed
             outcome = Outcome(State.UNKNOWN, printable(f"internal error: {error!r}", SEEN_LIMIT))
+
         passed = outcome.state is State.PASSING
-        reading = after(before, Reading(started, outcome.seen), passed, self.clock.now(), self.clock.server_ahead())
+        new_reading = Reading(started_at, outcome.seen)
+        reading = after(previous, new_reading, passed, self.clock.now(), self.clock.server_ahead())
         self._latest[check] = reading
-        if before is None or before.passing_since != reading.passing_since:
+        if previous is None or previous.passing_since != reading.passing_since:
             self.wake()
 
-    def _repeat(self, check: Check, stop: threading.Event) -> None:
+    def _evaluate_until_stopped(self, check: Check, stop: threading.Event) -> None:
         while not stop.is_set():
             self.evaluate(check)
             stop.wait(INTERVAL.total_seconds())

@@ -6,7 +6,7 @@ from typing import Protocol, TypeVar
 
 from guards.checks.expression import Expression
 from guards.checks.outcome import Outcome, State, counted
-from guards.kube.access import Kind
+from guards.kube.access import CLUSTER_WIDE, Kind
 from guards.kube.api.transport import TooLarge
 from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
@@ -37,27 +37,29 @@ def evaluate(check: ObjectCheck, expression: Expression, client: Reader, namespa
     Raise KubeError if they cannot be read.
     """
 
-    def judge(item: Object) -> Outcome:
+    def evaluate_object(item: Object) -> Outcome:
         metadata = item["metadata"]
         metadata.pop("managedFields", None)  # often half of the object, and all of it is converted for CEL
-        objection = expression.objection(item, client.now())
+        failure = expression.objection(item, client.now())
+
         name = metadata["name"]
         if metadata.get("namespace") and not namespace:
             name = f"{metadata['namespace']}/{name}"
-        seen = f"{check.kind} {name}"
-        if details := objection or expression.values(item):
-            seen += f" ({details})"
-        return Outcome(State.PASSING if objection is None else State.FAILING, seen)
+        message = f"{check.kind} {name}"
+        if details := failure or expression.values(item):
+            message += f" ({details})"
+        return Outcome(State.PASSING if failure is None else State.FAILING, message)
 
     try:
         if check.name:
-            results = [judge(client.get(kind_of(check), namespace, check.name))]
+            results = [evaluate_object(client.get(kind_of(check), namespace, check.name))]
         else:
-            results = client.list(kind_of(check), namespace, check.selector, judge)
+            results = client.list(kind_of(check), namespace, check.selector, evaluate_object)
     except (Invalid, NotFound, NotServed) as error:
         return Outcome(State.FAILING, str(error))
     except TooLarge as error:
         return Outcome(State.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")
+
     if not results:
         return _outcome_without_objects(check, client, namespace)
     failing = [result.seen for result in results if result.state is not State.PASSING]
@@ -74,16 +76,18 @@ def _outcome_without_objects(check: ObjectCheck, client: Reader, namespace: str)
     The check passes only if it sets `allowEmpty` and its namespace exists.
     """
     labels = f" with labels {check.selector}" if check.selector else ""
-    seen = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
+    message = f"no {check.kind}{labels} in {namespace or 'the cluster'}"
     if not check.allow_empty:
-        return Outcome(State.FAILING, f"{seen}; if that is healthy, set allowEmpty: true")
+        return Outcome(State.FAILING, f"{message}; if that is healthy, set allowEmpty: true")
+
+    # Listing a misspelt namespace also returns no objects, and must not make the check pass for ever.
     try:
         if check.namespace:
-            client.get(NAMESPACE, "", check.namespace)
+            client.get(NAMESPACE, CLUSTER_WIDE, check.namespace)
     except NotFound:
         return Outcome(
             State.FAILING, f"Namespace {check.namespace} does not exist. Next: correct the check's namespace"
         )
     except Forbidden as error:
-        return Outcome(State.UNKNOWN, f"{seen}, but allowEmpty needs get on Namespace {check.namespace}: {error}")
-    return Outcome(State.PASSING, seen)
+        return Outcome(State.UNKNOWN, f"{message}, but allowEmpty needs get on Namespace {check.namespace}: {error}")
+    return Outcome(State.PASSING, message)

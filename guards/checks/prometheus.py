@@ -17,82 +17,88 @@ from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
 from guards.shared.text import printable
 
-_INCOMPLETE = re.compile("partial|warning|limited|truncated|error", re.IGNORECASE)
+_INCOMPLETE_MARKER = re.compile("partial|warning|limited|truncated|error", re.IGNORECASE)
 """Names of the fields and headers that mark an incomplete result: `warnings` (Prometheus, Thanos, Mimir), `isPartial`
 (VictoriaMetrics), `M3-Results-Limited` and `M3-Returned-Data-Limited` (M3)."""
 
 
 def evaluate(check: PrometheusCheck, secrets: Secrets, folder: Path) -> Outcome:
     """Send the query once, without following redirects. Raise Unusable or KubeError if it cannot be sent."""
-    endpoint, confidential = _endpoint(check, secrets, folder)
+    endpoint, secret_strings = _build_endpoint(check, secrets, folder)
     headers = {"Accept": "application/json", "User-Agent": "capi-rollout"}
     if authorization := endpoint.authorization():
         headers["Authorization"] = authorization
     if check.tenant:
         headers["X-Scope-OrgID"] = check.tenant
+
     query = urlencode({"query": check.query, "timeout": f"{TIMEOUT:.0f}s"})
     url = f"{check.url.rstrip('/')}/api/v1/query?{query}"
     transport = Transport(endpoint, replace(LIMITS, body=RESPONSE_BYTES))
     try:
-        answer = transport.send("GET", url, headers, seconds=TIMEOUT)
+        response = transport.send("GET", url, headers, seconds=TIMEOUT)
     except TooLarge as error:
         return Outcome(State.FAILING, f"{check.url}: {error}. Next: aggregate the query, such as with min()")
     except Unreachable as error:
         raise Unreachable(f"{check.url}: {error}") from error
     finally:
         transport.close()
-    outcome = judge(answer, check.url)
-    for text in filter(None, confidential):
+
+    outcome = judge(response, check.url)
+    for text in filter(None, secret_strings):
         outcome = replace(outcome, seen=outcome.seen.replace(text, "(credential)"))
     return outcome
 
 
-def _endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[Endpoint, tuple[str, ...]]:
+def _build_endpoint(check: PrometheusCheck, secrets: Secrets, folder: Path) -> tuple[Endpoint, tuple[str, ...]]:
     """Return the check's endpoint and the secret strings to redact from messages.
 
     A token takes precedence over a username and password.
     """
     if not check.secret:
         return Endpoint(check.url), ()
-    where = f"Secret {check.secret}"
+
+    origin = f"Secret {check.secret}"
     keys = ("token", "username", "password", "ca.crt")
     values = [secrets(check.secret, key) or b"" for key in keys]
     token, username, password, ca = (value.rstrip(b"\r\n") for value in values)  # a file usually ends with a newline
     if not (token or username or password or ca):
-        raise Unusable(f"{where} is missing, or has none of the keys {', '.join(keys)}")
+        raise Unusable(f"{origin} is missing, or has none of the keys {', '.join(keys)}")
+
     if not token and (username or password):
-        login = basic(username, password, where)
+        authorize = basic(username, password, origin)
     else:
-        login = bearer(token.decode(errors="replace"), where)
-    _, _, credential = (login() or "").partition(" ")
-    confidential = (credential, password.decode(errors="replace"))
-    return Endpoint(check.url, login, ca=written(folder / "ca.crt", ca)), confidential
+        authorize = bearer(token.decode(errors="replace"), origin)
+
+    _, _, credential = (authorize() or "").partition(" ")
+    secret_strings = (credential, password.decode(errors="replace"))
+    return Endpoint(check.url, authorize, ca=written(folder / "ca.crt", ca)), secret_strings
 
 
-def judge(answer: Response, url: str) -> Outcome:
+def judge(response: Response, url: str) -> Outcome:
     """Evaluate a Prometheus response. The check passes if the result is the scalar 1, or a non-empty vector of 1s.
 
     A result that is marked as partial fails. The text of a proxy's error page is never included in the message.
     """
     try:
-        body = parse(answer.body)
-        if answer.status == 200 and body["status"] == "success":
-            if marker := _incomplete(body, answer.headers):
+        body = parse(response.body)
+        if response.status == 200 and body["status"] == "success":
+            if marker := _find_incomplete_marker(body, response.headers):
                 return Outcome(State.FAILING, f"the result may be partial: {marker}")
-            return _judge_result(body["data"])
+            return _evaluate_result(body["data"])
         if body["status"] == "error":
             return Outcome(State.FAILING, f"query failed: {body['error']}")
     except (ValueError, LookupError, TypeError, AttributeError):
         pass  # the body has another shape, which is reported below
-    hint = ". Next: check the keys secret and tenant" if answer.status in (401, 403) else ""
-    return Outcome(State.UNKNOWN, f"{url}: HTTP {answer.status}, not a Prometheus query result{hint}")
+
+    hint = ". Next: check the keys secret and tenant" if response.status in (401, 403) else ""
+    return Outcome(State.UNKNOWN, f"{url}: HTTP {response.status}, not a Prometheus query result{hint}")
 
 
-def _incomplete(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
+def _find_incomplete_marker(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:
     """Return the first response field or header that marks the result as incomplete, as `name: value`, or None."""
     header_values = [(name, _header_value(text)) for name, text in headers.items()]
     for name, value in (*body.items(), *body["data"].items(), *header_values):
-        if value and _INCOMPLETE.search(name):
+        if value and _INCOMPLETE_MARKER.search(name):
             return f"{name}: {json.dumps(value)}"
     return None
 
@@ -109,7 +115,8 @@ def _header_value(text: str) -> object:
     return value.get("Limited", value) if isinstance(value, dict) else value
 
 
-def _judge_result(data: dict[str, Any]) -> Outcome:
+def _evaluate_result(data: dict[str, Any]) -> Outcome:
+    """Return a passing outcome if the query's result has at least one sample, and every sample is 1."""
     kind = data["resultType"]
     result = data["result"]
     if kind not in ("scalar", "vector"):
@@ -117,18 +124,20 @@ def _judge_result(data: dict[str, Any]) -> Outcome:
     samples = [{"metric": {}, "value": result}] if kind == "scalar" else result
     if not samples:
         return Outcome(State.FAILING, "the result is empty")
+
     failing = []
     for sample in samples:
         labels = sample["metric"]
         value = sample["value"][1] if "value" in sample else "a histogram"
         if value != "1":
-            failing.append(f"{_series(labels)} is {value}")
+            failing.append(f"{_format_series(labels)} is {value}")
     if failing:
         return counted(failing, len(samples), "series")
     return Outcome(State.PASSING, "the value is 1" if len(samples) == 1 else f"all {len(samples)} series are 1")
 
 
-def _series(labels: dict[str, str]) -> str:
+def _format_series(labels: dict[str, str]) -> str:
+    """Format a series as Prometheus does, such as `up{job="ceph"}`."""
     pairs = ",".join(f"{name}={json.dumps(value)}" for name, value in labels.items() if name != "__name__")
     series = labels.get("__name__", "")
     if pairs:

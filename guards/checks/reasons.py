@@ -13,7 +13,7 @@ from typing import Any
 
 from guards.shared.text import printable
 
-_DEPTH = 3
+_MAX_DEPTH = 3
 """How many levels below a field to search for conditions. This reaches `status.diskStatus.DISK.conditions`."""
 
 
@@ -26,12 +26,14 @@ def reasons(path: str, value: Any, literals: Collection[str]) -> Iterator[str]:
         if all(isinstance(entry, dict) and "message" in entry for entry in value.values()):
             yield f"{path}={_format_list(sorted(value))}"
         for key, entry in value.items():
-            if isinstance(entry, list) and entry and all(isinstance(name, str) for name in entry):
+            is_list_of_names = isinstance(entry, list) and all(isinstance(name, str) for name in entry)
+            if entry and is_list_of_names:
                 yield f"{path}.{printable(key, 60)}={_format_list(entry)}"
-    yield from _unmet_conditions(path, value, literals, _DEPTH)
+    yield from _unmet_conditions(path, value, literals, _MAX_DEPTH)
 
 
 def _unmet_conditions(path: str, value: Any, literals: Collection[str], depth: int) -> Iterator[str]:
+    """Yield the conditions within `value` whose type is in `literals`, and whose status is not True."""
     if isinstance(value, dict) and depth:
         for key, entry in value.items():
             yield from _unmet_conditions(f"{path}.{key}", entry, literals, depth - 1)

@@ -28,6 +28,7 @@ def session(connection: Connection, seconds: float) -> Iterator[Client]:
     timer = threading.Timer(seconds, client.close)
     timer.daemon = True
     timer.start()
+
     try:
         yield client
     except KubeError as error:
@@ -46,7 +47,7 @@ class WorkloadCluster:
     namespace: str
     name: str
     secrets: Secrets
-    _read_only: bytes | None = field(default=None, init=False, repr=False)
+    _verified_kubeconfig: bytes | None = field(default=None, init=False, repr=False)
     """The last kubeconfig that was verified to be read-only, kept to avoid repeating the verification."""
 
     @contextmanager
@@ -56,27 +57,29 @@ class WorkloadCluster:
         Raise Unusable if the kubeconfig is missing or not read-only, and KubeError if a request fails.
         """
         key = talosconfig_key(self.namespace, self.name)
-        where = f"key {key} of Secret {secret}"
+        origin = f"key {key} of Secret {secret}"
         if secret == admin_secret(self.name):
             raise Unusable(f"Secret {secret} is Cluster API's admin kubeconfig; expected a read-only one")
+
         kubeconfig = self.secrets(secret, key)
         if not kubeconfig:
             advice = "`capi-rollout connect` stores it" if secret == KUBECONFIGS else "expected a read-only kubeconfig"
-            raise Unusable(f"{where} is missing; {advice}")
+            raise Unusable(f"{origin} is missing; {advice}")
+
         with TemporaryDirectory() as folder:
-            endpoint = from_kubeconfig(kubeconfig, where, Path(folder))
+            endpoint = from_kubeconfig(kubeconfig, origin, Path(folder))
             with session(Connection(key, "", lambda: endpoint), seconds) as client:
-                if kubeconfig != self._read_only:
-                    require_read_only(client, where)
-                    self._read_only = kubeconfig
+                if kubeconfig != self._verified_kubeconfig:
+                    require_read_only(client, origin)
+                    self._verified_kubeconfig = kubeconfig
                 yield client
 
 
-def require_read_only(client: Client, where: str) -> None:
+def require_read_only(client: Client, origin: str) -> None:
     """Raise Unusable if the kubeconfig has more rights than a health check needs.
 
     This catches a copy of an admin kubeconfig, whatever its Secret is called.
     """
     for verb, resource in TOO_MUCH:
         if client.allowed(verb, "", resource, ""):
-            raise Unusable(f"{where} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores")
+            raise Unusable(f"{origin} may {verb} {resource}; expected a read-only kubeconfig, as `connect` stores")

@@ -16,6 +16,8 @@ from guards.shared.rules import RuleId
 
 
 class Level(StrEnum):
+    """How serious a finding is."""
+
     ERROR = "error"
     """The new machine cannot work. Every command refuses, unless it is waived."""
     UNKNOWN = "unknown"
@@ -28,6 +30,8 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
+    """What a rule reports about one value in a pool's configuration."""
+
     level: Level
     of: Part
     """The object to correct. Commands put its name before the text."""
@@ -36,7 +40,7 @@ class Finding:
     text: str
     """The cause and the fix. It reaches logs and notifications, so it quotes nothing that may be secret."""
     name: str = ""
-    """The NAME of the waiver `RULE/NAME`. By default it is the name of `of`."""
+    """The NAME of the waiver `RULE/NAME`. By default it is the name of the object to correct."""
     topic: str = ""
     """A short form of the text, for something that offline commands normally cannot check."""
 
@@ -52,6 +56,8 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
+    """A function that examines a pool's next machine, and the IDs under which its findings are reported."""
+
     find: Callable[[Successor], Iterable[Finding]]
     precondition: RuleId
     """The id under which a run reports the rule, and by which it is waived in every command."""

@@ -31,14 +31,15 @@ def os_image(successor: Successor) -> Iterator[Finding]:
     template = successor.infrastructure
     images = list(os_images(template, successor.version.text(), live=successor.means.live)) if template else []
     if images:
-        yield from _look_up(successor, images)
+        yield from _check_images(successor, images)
         return
+
     if successor.environment_name:
         return  # Sidero boots that Environment, whose status a run reads
     if successor.uses_talos and successor.infrastructure_kind not in _TEMPLATES_WITH_A_TALOS_IMAGE:
         return  # the pool may have only an installer
     text = f"{template or successor.infrastructure_kind} names no image or ServerClass that can be checked"
-    yield _not_checked(successor, text)
+    yield _unchecked_finding(successor, text)
 
 
 def installer_image(successor: Successor) -> Iterator[Finding]:
@@ -46,24 +47,26 @@ def installer_image(successor: Successor) -> Iterator[Finding]:
     config = successor.talos
     if config is None:
         return
+
     try:
-        needed(successor)
+        needed(successor)  # called only to learn whether the images can be determined
     except ValueError as error:
         if successor.means.look_up:
-            yield Finding(Level.UNKNOWN, config, config.spec, f"{error}; correct them in git", successor.pool.name)
+            yield Finding(Level.UNKNOWN, config, config.spec, f"{error}; correct them in git", name=successor.pool.name)
         return
+
     if installer := installer_of(successor):
-        yield from _look_up(successor, [installer])
+        yield from _check_images(successor, [installer])
     elif config.spec.entries("imageFactory"):
         text = "the installer of imageFactory, which only the provider resolves, for a new Machine"
-        yield _not_checked(successor, text)
+        yield _unchecked_finding(successor, text)
     else:
-        yield _not_checked(successor, "no Talos patch names an installer image")
+        yield _unchecked_finding(successor, "no Talos patch names an installer image")
 
 
 def kubernetes_image(successor: Successor) -> Iterator[Finding]:
     """Check that the kubelet and the other components are published in this version."""
-    yield from _look_up(successor, (*component_images(successor), *_kubeadm_images(successor)))
+    yield from _check_images(successor, (*component_images(successor), *_kubeadm_images(successor)))
 
 
 def _kubeadm_images(successor: Successor) -> Iterator[Needed]:
@@ -74,35 +77,40 @@ def _kubeadm_images(successor: Successor) -> Iterator[Needed]:
     cluster = config.spec.at("clusterConfiguration")
     if cluster is None:
         return
+
     registry = cluster.at("imageRepository")
     version = successor.version.text()
     if minor(version):
         yield from _kubeadm_image(config, registry, "kube-apiserver", version.replace("+", "_"))
+
     etcd_registry = cluster.at("etcd", "local", "imageRepository") or registry
     yield from _kubeadm_image(config, etcd_registry, "etcd", cluster.text("etcd", "local", "imageTag"))
 
 
 def _kubeadm_image(config: Part, registry: Node | None, name: str, tag: str) -> Iterator[Needed]:
+    """Yield the image `REGISTRY/NAME:TAG`, unless a part of it is unset or is a variable yet to be replaced."""
     if registry is None or not registry.text() or not tag:
         return
     if config.is_substituted and "${" in registry.text() + tag:
         return
+
     image = in_registry(f"{registry.text()}/{name}:{tag}", {}, ())
     # It is not certain to be pulled, because the OS image may contain it.
-    yield Needed(f"{name} image", config, registry, image, named=name == "etcd", certain=False)
+    yield Needed(what=f"{name} image", of=config, at=registry, image=image, named=name == "etcd", certain=False)
 
 
-def _look_up(successor: Successor, needs: Iterable[Needed]) -> Iterator[Finding]:
+def _check_images(successor: Successor, required_images: Iterable[Needed]) -> Iterator[Finding]:
+    """Yield a finding for each image that is missing, or whose existence could not be confirmed."""
     look_up = successor.means.look_up
-    for need in needs:
+    for required in required_images:
         if look_up:
-            image = need.image if need.must_answer else replace(need.image, implied=True)
+            image = required.image if required.must_answer else replace(required.image, implied=True)
             if problem := look_up(image):
-                yield _finding(need, problem)
-        elif problem := _offline_failure(need.image):
-            yield _finding(need, problem)
+                yield _make_finding(required, problem)
+        elif problem := _offline_failure(required.image):
+            yield _make_finding(required, problem)
         else:
-            yield _not_checked(successor, OFFLINE)
+            yield _unchecked_finding(successor, OFFLINE)
 
 
 def _offline_failure(image: Image) -> Problem | None:
@@ -114,27 +122,28 @@ def _offline_failure(image: Image) -> Problem | None:
     return problem if problem.status is Status.FAILED else None
 
 
-def _finding(need: Needed, problem: Problem) -> Finding:
+def _make_finding(required: Needed, problem: Problem) -> Finding:
+    """Turn the failed lookup of an image into a finding with a cause and a fix."""
     level, state, fix = _WORDING_BY_STATUS[problem.status]
     if problem.fix:
         fix = problem.fix
         if level is Level.ERROR:
             state = "cannot be used"
-    elif level is Level.ERROR and not need.named:
+    elif level is Level.ERROR and not required.named:
         fix = "correct the version in git, or wait until it is published"
 
     # An image that the machine may never pull must not hold a run.
-    if not (need.certain and need.of.certain) and level in (Level.ERROR, Level.UNKNOWN):
+    if not (required.certain and required.of.certain) and level in (Level.ERROR, Level.UNKNOWN):
         level = Level.WARNING
         fix = f"if a new machine pulls it, {fix}"
 
-    text = f"{need.what} {need.image.label} {state}: {problem.cause}"
+    text = f"{required.what} {required.image.label} {state}: {problem.cause}"
     if fix:
         text += f"; {fix}"
-    return Finding(level, need.of, need.at, text, need.image.name)
+    return Finding(level, required.of, required.at, text, required.image.name)
 
 
-def _not_checked(successor: Successor, text: str) -> Finding:
+def _unchecked_finding(successor: Successor, text: str) -> Finding:
     pool = successor.pool
     if successor.means.look_up:
         return Finding(Level.NOT_CHECKED, pool, pool.spec, text)

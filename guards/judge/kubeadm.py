@@ -15,7 +15,7 @@ from guards.judge.successor import Part, Successor
 from guards.judge.versions import numbers_of, versions_agree
 from guards.shared.located import Node
 
-_INSTALLED = re.compile(
+_VERSION_IN_SCRIPT = re.compile(
     r"(?:(?:kubernetes|k8s|kube|kubelet|kubeadm)_?version=|\bkube(?:let|adm)[=-]|/core:/stable:/|dl\.k8s\.io/(?:release/)?)"
     r"""["']?v?(1\.\d\d(?:\.\d{1,3})?)\b""",
     re.IGNORECASE,
@@ -37,21 +37,23 @@ _PROVIDER_IMAGE = re.compile(r"(?:.*/)?kubeadm-control-plane-controller(?:-\w+)?
 def commands_of_another_version(successor: Successor) -> Iterator[Finding]:
     """Warn if a boot script seems to install another Kubernetes version than the pool's."""
     config = successor.kubeadm
-    wanted = numbers_of(successor.version.text())
-    if config is None or not wanted:
+    pool_version = numbers_of(successor.version.text())
+    if config is None or not pool_version:
         return
-    for field, script in _scripts(config):
-        for named in _INSTALLED.findall(_COMMENT.sub("", script.text())):
-            if not versions_agree(numbers_of(named), wanted):
+
+    for field, script in _boot_scripts(config):
+        for script_version in _VERSION_IN_SCRIPT.findall(_COMMENT.sub("", script.text())):
+            if not versions_agree(numbers_of(script_version), pool_version):
                 text = (
-                    f"{field} names Kubernetes v{named}, but {successor.pool} has version "
+                    f"{field} names Kubernetes v{script_version}, but {successor.pool} has version "
                     f"{successor.version.text()}; if it installs Kubernetes, change the version there too"
                 )
                 yield Finding(Level.WARNING, config, script, text)
                 return
 
 
-def _scripts(config: Part) -> Iterator[tuple[str, Node]]:
+def _boot_scripts(config: Part) -> Iterator[tuple[str, Node]]:
+    """Yield the field name and the content of each command or file that could install Kubernetes."""
     for index, command in enumerate(config.spec.items("preKubeadmCommands")):
         yield f"preKubeadmCommands[{index}]", command
     for index, file in enumerate(config.spec.items("files")):
@@ -69,6 +71,7 @@ def provider_too_old(successor: Successor) -> Iterator[Finding]:
     provider = numbers_of(successor.kubeadm_provider)
     if not (before and successor.is_control_plane and successor.bootstrap_kind == "KubeadmConfig"):
         return
+
     if needs_binding(before.version.text(), version) and _has_reached(provider, _CREATES_BINDING) is False:
         series = max((provider[0], provider[1]), min(_CREATES_BINDING))
         text = (
@@ -87,7 +90,10 @@ def needs_binding(old_version: str, new_version: str) -> bool:
 
 
 def provider_release(images: Iterable[str], pinned: Iterable[str] = ()) -> str:
-    """Return the provider's release by the images of some Deployments; empty unless there is exactly one."""
+    """Return the release of the kubeadm control-plane provider, or "" unless exactly one is found.
+
+    `images` are container images, of which one may be the provider's. `pinned` are releases known from elsewhere.
+    """
     releases = {release for release in pinned if release}
     for image in images:
         if match := _PROVIDER_IMAGE.fullmatch(image):

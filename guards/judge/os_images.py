@@ -14,17 +14,17 @@ from guards.core.preconditions.images import Image, at_url, host_of
 from guards.judge.successor import Part
 from guards.shared.located import Node
 
-_ADDRESS = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
+_ADDRESS_FIELD = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
 _DISK_IMAGE_FIELD = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
 """KubeVirt's disks, and the image of a Docker machine, which may have been loaded without a registry."""
-_NOT_A_REFERENCE_YET = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
+_IMAGE_PLACEHOLDER = re.compile(r"[${<]|ENC\[|^[A-Z_]+$")
 """In a file, a container image that a template engine, a secret store or Kustomize may yet fill in."""
-_NAMES_AN_IMAGE = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
+_IMAGE_NAME_FIELD = re.compile(r"image|^(template|ami)\b", re.IGNORECASE)
 _VERSION = re.compile(
     r"(?<![\d.])(?:v1[-_](\d\d?)(?:[-_](\d\d?))?|1[-_](\d\d)[-_](\d\d?)|1\.(\d\d?)(?:\.(\d\d?))?)(?!\d)"
 )
 """A version as in `v1-34`, `1_34_2` or `1.34.2`. The groups that match are the minor version and any patch."""
-_TINKERBELL = re.compile(r"""^\s*IMG_URL:\s*["']?([^\s"'{}]+)["']?\s*$""", re.MULTILINE)
+_TINKERBELL_IMAGE_URL = re.compile(r"""^\s*IMG_URL:\s*["']?([^\s"'{}]+)["']?\s*$""", re.MULTILINE)
 _TINKERBELL_FORMAT = "{{.BaseRegistry}}/{{.OSDistro}}-{{.OSVersion}}:{{.KubernetesVersion}}.gz"
 
 
@@ -40,7 +40,7 @@ class Needed:
     """The value in that object, for its file and line."""
     image: Image
     named: bool = True
-    """False if it follows from the Kubernetes version."""
+    """Whether the user has written the image's name. False for a default that follows from the Kubernetes version."""
     certain: bool = True
     """False if the machine may work without it."""
     must_answer: bool = False
@@ -56,9 +56,9 @@ class ImageName(NamedTuple):
     """The versions 1.Y or 1.Y.Z in that name."""
 
 
-def is_reference(of: Part, text: str) -> bool:
+def is_reference(part: Part, text: str) -> bool:
     """Return whether a container image in a file will be applied as it is written."""
-    return of.keeps_a_variable(text) or not _NOT_A_REFERENCE_YET.search(text)
+    return part.keeps_a_variable(text) or not _IMAGE_PLACEHOLDER.search(text)
 
 
 def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[Needed]:
@@ -69,35 +69,37 @@ def os_images(template: Part, version: str, *, live: bool = False) -> Iterator[N
     if template.kind == "TinkerbellMachineTemplate":
         yield from _tinkerbell_images(template, version)
         return
+
     for field, node in _string_fields(template.spec):
         # In a file, something may yet replace a variable.
         is_final = live or not template.is_substituted or "${" not in node.value
         if _is_image_url(field, node.value) and is_final:
             yield from _files_at_url(template, field, node)
         elif node.value and _DISK_IMAGE_FIELD.search(field) and (live or is_reference(template, node.value)):
-            image = _at_address(node.value.replace("docker://", "oci://", 1))
-            yield Needed("OS image", template, node, image, certain=not field.endswith("customImage"))
+            image = _image_at_address(node.value.replace("docker://", "oci://", 1))
+            yield Needed(what="OS image", of=template, at=node, image=image, certain=not field.endswith("customImage"))
 
 
 def _is_image_url(field: str, value: str) -> bool:
-    return "image" in field.lower() and bool(_ADDRESS.search(field)) and "://" in value
+    return "image" in field.lower() and bool(_ADDRESS_FIELD.search(field)) and "://" in value
 
 
 def _files_at_url(template: Part, field: str, node: Node) -> Iterator[Needed]:
     """Yield the OS image or the checksum file at a URL."""
     is_metal3 = template.kind == "Metal3MachineTemplate"
     if not field.endswith("checksum"):
-        yield Needed("OS image", template, node, at_url(node.value), must_answer=is_metal3)
+        yield Needed(what="OS image", of=template, at=node, image=at_url(node.value), must_answer=is_metal3)
         return
+
     if "live-iso" in (template.spec.text("image", "diskFormat"), template.spec.text("image", "format")):
         return  # the checksum of a live ISO is not used
     url = template.spec.text("image", "url")
     file_name = urlsplit(url).path.rpartition("/")[2] if host_of(url) else ""
     checksums = replace(at_url(node.value), lists=file_name)
-    yield Needed("checksum file", template, node, checksums, must_answer=is_metal3)
+    yield Needed(what="checksum file", of=template, at=node, image=checksums, must_answer=is_metal3)
 
 
-def _at_address(address: str) -> Image:
+def _image_at_address(address: str) -> Image:
     """Return the image at a URL, or in a registry if the address has no scheme."""
     return at_url(address if "://" in address else f"oci://{address}")
 
@@ -109,15 +111,16 @@ def _tinkerbell_images(template: Part, version: str) -> Iterator[Needed]:
     """
     spec = template.spec
     if node := spec.at("templateOverride") or spec.at("templateInline"):
-        addresses = _TINKERBELL.findall(node.text())
+        addresses = _TINKERBELL_IMAGE_URL.findall(node.text())
     elif node := spec.at("imageLookupFormat") or spec.at("imageLookupBaseRegistry"):
         addresses = [_tinkerbell_address(spec, version)]
     else:
         return
+
     certain = node is not spec.at("imageLookupBaseRegistry")  # the TinkerbellCluster may set another format
     for address in addresses:
         if "{" not in address:
-            yield Needed("OS image", template, node, _at_address(address), certain=certain)
+            yield Needed(what="OS image", of=template, at=node, image=_image_at_address(address), certain=certain)
 
 
 def _tinkerbell_address(spec: Node, version: str) -> str:
@@ -135,12 +138,14 @@ def _tinkerbell_address(spec: Node, version: str) -> str:
 def versions_in_names(template: Part) -> Iterator[ImageName]:
     """Yield each field that names an image, with the versions in that name."""
     for field, node in _string_fields(template.spec):
-        if _NAMES_AN_IMAGE.search(field) and "checksum" not in field.lower() and "\n" not in node.value:
+        names_image = _IMAGE_NAME_FIELD.search(field) and "checksum" not in field.lower()
+        if names_image and "\n" not in node.value:
             yield ImageName(field, node, _versions_in(node.value))
+
     if template.kind == "TinkerbellMachineTemplate":
-        for need in _tinkerbell_images(template, ""):
-            if "\n" in need.at.text():  # an inline template, which the loop above has skipped
-                yield ImageName("IMG_URL", need.at, _versions_in(need.image.label))
+        for required in _tinkerbell_images(template, ""):
+            if "\n" in required.at.text():  # an inline template, which the loop above has skipped
+                yield ImageName("IMG_URL", required.at, _versions_in(required.image.label))
 
 
 def _versions_in(text: str) -> list[tuple[int, ...]]:
@@ -153,6 +158,7 @@ def _versions_in(text: str) -> list[tuple[int, ...]]:
 
 
 def _string_fields(node: Node, field: str = "") -> Iterator[tuple[str, Node]]:
+    """Yield each string below `node` with its dotted path, such as `image.url`. Paths omit list indexes."""
     if isinstance(node.value, str):
         yield field, node
     for key, child in node.entries().items():

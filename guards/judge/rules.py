@@ -13,29 +13,36 @@ from guards.judge.servers import on_each_server
 from guards.judge.successor import Successor
 from guards.judge.talos import rules as talos
 
-STEPS = (Rule(versions.minor_skip, "minor-skip"), Rule(versions.downgrade, "downgrade"))
-"""The rules that compare a pool with what it was before."""
-SKEW = Rule(versions.worker_skew, "version-skew")
+STEPS = (Rule(versions.minor_skip, precondition="minor-skip"), Rule(versions.downgrade, precondition="downgrade"))
+"""The rules that compare a pool's new Kubernetes version with its previous one."""
+SKEW = Rule(versions.worker_skew, precondition="version-skew")
+
 OF_THE_GATE = (*STEPS, SKEW)
 """The rules that a run's gate evaluates at each poll, with the same functions and the versions of the machines."""
-OF_A_CHANGE = (*OF_THE_GATE, Rule(kubeadm.provider_too_old, "version-skew", "provider-version"))
+
+OF_A_CHANGE = (*OF_THE_GATE, Rule(kubeadm.provider_too_old, precondition="version-skew", in_verify="provider-version"))
 """The rules that can find more if they know the pool before the change."""
+
 RULES: tuple[Rule, ...] = (
     *OF_A_CHANGE,
-    Rule(versions.version_format, "version-skew"),
-    Rule(versions.image_of_another_version, "version-skew"),
-    Rule(kubeadm.commands_of_another_version, "version-skew"),
-    Rule(on_each_server(removed_flag), "removed-flag"),
-    Rule(on_each_server(versions.pinned_component), "talos-config", "talos-version"),
-    Rule(talos_versions.talos_version_format, "talos-config", "talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_old), "talos-config", "talos-version"),
-    Rule(on_each_server(talos_versions.kubernetes_too_new), "talos-config", "talos-version"),
-    Rule(on_each_server(talos_versions.talos_older_than_its_configuration), "talos-config", "talos-version"),
-    Rule(talos_versions.installer_beside_the_factory, "talos-config", "talos-version"),
+    Rule(versions.version_format, precondition="version-skew"),
+    Rule(versions.image_of_another_version, precondition="version-skew"),
+    Rule(kubeadm.commands_of_another_version, precondition="version-skew"),
+    Rule(on_each_server(removed_flag), precondition="removed-flag"),
+    Rule(on_each_server(versions.pinned_component), precondition="talos-config", in_verify="talos-version"),
+    Rule(talos_versions.talos_version_format, precondition="talos-config", in_verify="talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_old), precondition="talos-config", in_verify="talos-version"),
+    Rule(on_each_server(talos_versions.kubernetes_too_new), precondition="talos-config", in_verify="talos-version"),
+    Rule(
+        on_each_server(talos_versions.talos_older_than_its_configuration),
+        precondition="talos-config",
+        in_verify="talos-version",
+    ),
+    Rule(talos_versions.installer_beside_the_factory, precondition="talos-config", in_verify="talos-version"),
     *talos.RULES,
-    Rule(images.os_image, "missing-image"),
-    Rule(on_each_server(images.installer_image), "missing-image"),
-    Rule(on_each_server(images.kubernetes_image), "missing-image"),
+    Rule(images.os_image, precondition="missing-image"),
+    Rule(on_each_server(images.installer_image), precondition="missing-image"),
+    Rule(on_each_server(images.kubernetes_image), precondition="missing-image"),
 )
 
 

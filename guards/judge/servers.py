@@ -24,7 +24,8 @@ def on_each_server(find: Find) -> Find:
     def rule(successor: Successor) -> Iterator[Finding]:
         pool_findings = {finding.identity: finding for finding in find(successor)}
         findings = dict(pool_findings) if _may_get_a_plain_server(successor) else {}
-        for machine in successor.once(_on_customized_servers):
+
+        for machine in successor.once(_customized_successors):
             for finding in find(machine):
                 identity = finding.identity  # without the prefix, so that only the first Server is named
                 if identity not in pool_findings and finding.of is not machine.server:
@@ -37,11 +38,11 @@ def on_each_server(find: Find) -> Find:
 
 def _may_get_a_plain_server(successor: Successor) -> bool:
     """Return False if the pool's Servers are known, and each has settings that may override those of the pool."""
-    known = [server for server in successor.servers or () if server.certain]
-    return not known or not all(_is_customized(server) for server in known)
+    known_servers = [server for server in successor.servers or () if server.certain]
+    return not known_servers or not all(_is_customized(server) for server in known_servers)
 
 
-def _on_customized_servers(successor: Successor) -> list[Successor]:
+def _customized_successors(successor: Successor) -> list[Successor]:
     return [replace(successor, server=server) for server in successor.servers or () if _is_customized(server)]
 
 

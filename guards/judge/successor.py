@@ -27,11 +27,16 @@ NOWHERE = Place("", 0)
 """The location of a value that was not read from a file."""
 SERVER_KEYS = ("configPatches", "strategicPatches", "environmentRef")
 """The keys of a Sidero Server's spec that shape its machine. Others can hold the BMC password."""
+
 VARIABLE = re.compile(r"\$\{\w[^}\n]*\}|\{\{")
 """Text that Flux or a template engine replaces, if one of them handles the object. Shell scripts have it too."""
 _PLACEHOLDER = re.compile(rf"{VARIABLE.pattern}|ENC\[|<path:")
-_SECRET = re.compile(r"ENC\[|<path:")
-"""A value of SOPS, or of Argo CD's Vault plugin, which Argo CD can choose without a trace in the Application."""
+_SECRET_PLACEHOLDER = re.compile(r"ENC\[|<path:")
+"""A value that SOPS or Argo CD's Vault plugin replaces.
+
+Such a value always counts as a placeholder, because Argo CD can run a plugin that the Application does not name.
+"""
+
 BLANK_POOL = Pool(
     kind="",
     name="",
@@ -61,7 +66,10 @@ class Part:
     `spec` of any other object.
     """
     certain: bool = True
-    """False for a Server that the pool may not be given, and for a template that a ClusterClass may patch."""
+    """Whether the new machine is sure to get this object as it is written.
+
+    False for a Server that the pool may not be given, and for a template that a ClusterClass may patch.
+    """
     is_substituted: bool = True
     """False if the object is known to be applied with its variables as they are written."""
     only_founds: bool = False
@@ -73,7 +81,7 @@ class Part:
     @property
     def placeholder(self) -> re.Pattern[str]:
         """The pattern of the text in a file that something may replace before the object is applied."""
-        return _PLACEHOLDER if self.is_substituted else _SECRET
+        return _PLACEHOLDER if self.is_substituted else _SECRET_PLACEHOLDER
 
     def keeps_a_variable(self, text: str) -> bool:
         """Return whether the text has a variable that nothing will replace."""

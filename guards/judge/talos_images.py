@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from guards.core.preconditions.images import Image, Mirror, in_registry
 from guards.judge.os_images import Needed, is_reference
 from guards.judge.successor import Successor
-from guards.judge.talos.merging import MAIN
+from guards.judge.talos.merging import MAIN, UNNAMED
 from guards.judge.talos.rendering import Rendering, is_generated, rendered
 from guards.shared.located import Node
 
@@ -15,11 +15,13 @@ _Documents = dict[tuple[str, str], Any]
 """Talos config documents by (kind, name). Both are empty for the main machine config."""
 _INSTALLER = "installer"
 _ETCD = "etcd"
-_UPSTREAM = "registry.k8s.io"
+_KUBERNETES_REGISTRY = "registry.k8s.io"
 _FULL_VERSION = re.compile(r"v\d+\.\d+\.\d+[-.\w]*")
 
 
 class _Component(NamedTuple):
+    """A program that Talos runs from a container image, and where the configuration names that image."""
+
     name: str
     section: tuple[str, str]
     """The parent of its `image` in the main document."""
@@ -33,11 +35,16 @@ class _Component(NamedTuple):
 
 _COMPONENTS = (
     _Component(_INSTALLER, ("machine", "install"), "UnattendedInstallConfig", path_in_kind=("installer",)),
-    _Component("kubelet", ("machine", "kubelet"), "KubeletConfig", "ghcr.io/siderolabs"),
-    _Component("kube-apiserver", ("cluster", "apiServer"), "KubeAPIServerConfig", _UPSTREAM),
-    _Component("kube-controller-manager", ("cluster", "controllerManager"), "KubeControllerManagerConfig", _UPSTREAM),
-    _Component("kube-scheduler", ("cluster", "scheduler"), "KubeSchedulerConfig", _UPSTREAM),
-    _Component("kube-proxy", ("cluster", "proxy"), "KubeProxyConfig", _UPSTREAM),
+    _Component("kubelet", ("machine", "kubelet"), kind="KubeletConfig", registry="ghcr.io/siderolabs"),
+    _Component("kube-apiserver", ("cluster", "apiServer"), kind="KubeAPIServerConfig", registry=_KUBERNETES_REGISTRY),
+    _Component(
+        "kube-controller-manager",
+        ("cluster", "controllerManager"),
+        kind="KubeControllerManagerConfig",
+        registry=_KUBERNETES_REGISTRY,
+    ),
+    _Component("kube-scheduler", ("cluster", "scheduler"), kind="KubeSchedulerConfig", registry=_KUBERNETES_REGISTRY),
+    _Component("kube-proxy", ("cluster", "proxy"), kind="KubeProxyConfig", registry=_KUBERNETES_REGISTRY),
     _Component(_ETCD, ("cluster", "etcd")),
 )
 
@@ -64,6 +71,7 @@ def kubernetes_images(successor: Successor) -> list[Needed]:
 
 
 def component_images(successor: Successor) -> list[Needed]:
+    """Return the images of Kubernetes and etcd, which are all images except the installer."""
     return [image for name, image in images_by_component(successor).items() if name != _INSTALLER]
 
 
@@ -82,46 +90,56 @@ def images_by_component(successor: Successor) -> dict[str, Needed]:
 
 
 def _find_images(successor: Successor) -> dict[str, Needed]:
+    """Return each component's image: the one that a patch sets, or the default for the pool's version."""
     config = successor.talos
     if config is None:
         return {}
     rendering = rendered(successor)
     if not rendering.exact:
         raise ValueError
+
     documents = {key: node.plain() for key, node in rendering.documents.items()}
     mirrors = dict(_mirrors(documents))
-    private = list(_private_registries(documents))
+    private_registries = list(_private_registries(documents))
     version = successor.version.text()
     has_defaults = is_generated(config) and _FULL_VERSION.fullmatch(version)
-    is_cached = bool(_at(documents.get(MAIN), "machine", "features", "imageCache", "localEnabled"))
+    is_cached = bool(_get_nested(documents.get(MAIN), "machine", "features", "imageCache", "localEnabled"))
 
     images = {}
     for component in _COMPONENTS:
-        settings = _settings(documents, component)
+        settings = _component_settings(documents, component)
         if not _runs_on(successor, component, settings):
             continue
+
         name = component.name
         if reference := settings.get("image"):
             node = _image_node(rendering, component)
             patch = rendering.author(node)
             author = patch.of if patch else config
             if successor.means.live or is_reference(author, reference):
-                image = in_registry(reference, mirrors, private)
-                images[name] = Needed(f"{name} image", author, node, image, must_answer=name == _INSTALLER)
+                image = in_registry(reference, mirrors, private_registries)
+                images[name] = Needed(
+                    what=f"{name} image", of=author, at=node, image=image, must_answer=name == _INSTALLER
+                )
         elif component.registry and has_defaults:
-            image = in_registry(f"{component.registry}/{name}:{version}", mirrors, private)
+            image = in_registry(f"{component.registry}/{name}:{version}", mirrors, private_registries)
             # With an image cache, the machine may never pull it.
             images[name] = Needed(
-                f"{name} image", successor.pool, successor.version, image, named=False, certain=not is_cached
+                what=f"{name} image",
+                of=successor.pool,
+                at=successor.version,
+                image=image,
+                named=False,
+                certain=not is_cached,
             )
     return images
 
 
-def _settings(documents: _Documents, component: _Component) -> dict[str, Any]:
-    in_main: dict[str, Any] = _at(documents.get(MAIN), *component.section) or {}
+def _component_settings(documents: _Documents, component: _Component) -> dict[str, Any]:
+    in_main: dict[str, Any] = _get_nested(documents.get(MAIN), *component.section) or {}
     in_document: dict[str, Any] = {}
     if component.kind:
-        in_document = _at(documents.get((component.kind, "")), *component.path_in_kind) or {}
+        in_document = _get_nested(documents.get((component.kind, UNNAMED)), *component.path_in_kind) or {}
     return in_main | in_document
 
 
@@ -132,14 +150,15 @@ def _runs_on(successor: Successor, component: _Component, settings: dict[str, An
 
 
 def _image_node(rendering: Rendering, component: _Component) -> Node:
-    document = rendering.documents.get((component.kind, "")) if component.kind else None
+    """Return the YAML value that sets the component's image, for its file and line."""
+    document = rendering.documents.get((component.kind, UNNAMED)) if component.kind else None
     node = document.at(*component.path_in_kind, "image") if document else None
     if node is None:
         node, _ = rendering.main.nearest(*component.section, "image")
     return node
 
 
-def _at(node: Any, *keys: str) -> Any:
+def _get_nested(node: Any, *keys: str) -> Any:
     for key in keys:
         node = (node or {}).get(key)
     return node
@@ -147,7 +166,7 @@ def _at(node: Any, *keys: str) -> Any:
 
 def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
     """Yield each registry's mirror from the main document, and then from the documents that replace that section."""
-    in_main = _at(documents.get(MAIN), "machine", "registries", "mirrors") or {}
+    in_main = _get_nested(documents.get(MAIN), "machine", "registries", "mirrors") or {}
     for registry, mirror in in_main.items():
         if mirror:
             overrides_path = bool(mirror.get("overridePath"))
@@ -162,7 +181,7 @@ def _mirrors(documents: _Documents) -> Iterator[tuple[str, Mirror]]:
 
 def _private_registries(documents: _Documents) -> Iterator[str]:
     """Yield the registries for which the machine has credentials or TLS settings."""
-    in_main = _at(documents.get(MAIN), "machine", "registries", "config") or {}
+    in_main = _get_nested(documents.get(MAIN), "machine", "registries", "config") or {}
     for registry, settings in in_main.items():
         if settings:
             yield registry

@@ -8,7 +8,7 @@ Up to four Talos versions matter for a new machine:
 - The *running* version is the one that ends up on the disk.
 
 Some are only inferred from the name of an image. A mismatch is an error if the version is certain, and otherwise a
-warning. The docstring of each rule states what must be true.
+warning.
 """
 
 import re
@@ -47,12 +47,12 @@ SUPPORTED: dict[Minor, tuple[Minor, Minor]] = {
 
 Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
 """
-_NEW_DOCUMENTS = ((1, 12), (1, 14))
+_VERSIONS_WITH_NEW_DOCUMENTS = ((1, 12), (1, 14))
 """The values of talosVersion from which a generated configuration has documents that no older Talos knows.
 
 Source: talos/pkg/machinery/config/contract.go.
 """
-_CONTRACT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
+_TALOS_VERSION_FORMAT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
 """Talos' own installers and their mirrors. Any other image may have versions of its own."""
 _BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
@@ -60,7 +60,7 @@ _BOOT_FILE = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(
 
 
 @dataclass(frozen=True, slots=True)
-class _Talos:
+class _TalosVersion:
     """The Talos version that a new machine runs, and how it is known."""
 
     version: Minor
@@ -68,30 +68,30 @@ class _Talos:
     certain: bool
 
 
-class _Kubernetes(NamedTuple):
+class _KubernetesVersion(NamedTuple):
     """A Kubernetes version that a new machine runs, and where it is set."""
 
     version: Minor
     description: str
-    of: Part
-    at: Node
+    part: Part
+    node: Node
 
 
 def talos_version_format(successor: Successor) -> Iterator[Finding]:
-    """The bootstrap provider can parse `talosVersion`."""
+    """Report a `talosVersion` that the bootstrap provider cannot parse."""
     config = successor.talos
     node = _talos_version_node(successor)
     if config is None or node is None:
         return
     if "${" in node.text() and config.is_substituted and not successor.means.live:
         return  # the variable is yet to be replaced
-    if not (isinstance(node.value, str) and _CONTRACT.match(node.value)):
+    if not (isinstance(node.value, str) and _TALOS_VERSION_FORMAT.match(node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
         yield Finding(Level.ERROR, config, node, text)
 
 
 def kubernetes_too_old(successor: Successor) -> Iterator[Finding]:
-    """Kubernetes is not older than Talos supports. A machine should run at least the Talos of `talosVersion`."""
+    """Report a Kubernetes version that is older than the running or the declared Talos supports."""
     running = _running_talos(successor)
     declared = _declared_talos(successor)
     if running and declared and running.version < declared.version:
@@ -104,49 +104,56 @@ def kubernetes_too_old(successor: Successor) -> Iterator[Finding]:
             oldest = _oldest_kubernetes(talos.version)
             if oldest and kubernetes.version < oldest:
                 text = f"{kubernetes.description}, must be {label(oldest)} or newer for {talos.source}"
-                yield _finding(successor, talos, kubernetes.of, kubernetes.at, f"{text}; correct either in git")
+                text += "; correct either in git"
+                yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
                 break
 
 
 def kubernetes_too_new(successor: Successor) -> Iterator[Finding]:
-    """Kubernetes is not newer than Talos supports. talosctl omits this rule, and the node applies it after the wipe."""
+    """Report a Kubernetes version that is newer than Talos supports.
+
+    talosctl does not check this. The new machine does, but by then the old one has been wiped.
+    """
     talos = _running_talos(successor)
     declared = _declared_talos(successor)
     if talos is None and declared:
         talos = replace(declared, certain=False)  # the machine may run a newer one
     if talos is None or talos.version not in SUPPORTED:
         return
+
     _, newest = SUPPORTED[talos.version]
     advice = "upgrade Talos too, in git" if talos.certain else "fine where the machines run a newer Talos than that"
     for kubernetes in _kubernetes_versions(successor):
         if kubernetes.version > newest:
             text = f"{kubernetes.description}, at most {label(newest)} is supported by {talos.source}; {advice}"
-            yield _finding(successor, talos, kubernetes.of, kubernetes.at, text)
+            yield _make_finding(successor, talos, kubernetes.part, kubernetes.node, text)
 
 
 def talos_older_than_its_configuration(successor: Successor) -> Iterator[Finding]:
-    """No Talos that reads the configuration is older than the one that it is generated for."""
+    """Report a boot or running Talos that is older than the target version, and may not read the configuration."""
     config = successor.talos
     if config is None or not is_generated(config):
         return
     target = _target_talos(successor)
     if target is None:
         return
+
     node = _talos_version_node(successor) or config.spec
     # The two are the same if no patch names an installer.
     for talos in dict.fromkeys((_running_talos(successor), _boot_talos(successor))):
         if talos is None or talos.version >= target.version:
             continue
-        breaks = talos.certain and any(talos.version < since <= target.version for since in _NEW_DOCUMENTS)
+        has_unknown_documents = any(talos.version < since <= target.version for since in _VERSIONS_WITH_NEW_DOCUMENTS)
+        is_unreadable = talos.certain and has_unknown_documents
         text = (
-            f"{target.source} is newer than {talos.source}, which {'cannot' if breaks else 'may not'} read the "
+            f"{target.source} is newer than {talos.source}, which {'cannot' if is_unreadable else 'may not'} read the "
             "generated configuration; upgrade Talos, or lower talosVersion, in git"
         )
-        yield _finding(successor, replace(talos, certain=breaks), config, node, text)
+        yield _make_finding(successor, replace(talos, certain=is_unreadable), config, node, text)
 
 
 def installer_beside_the_factory(successor: Successor) -> Iterator[Finding]:
-    """No patch names an installer beside `imageFactory`. The machine would start, but maybe without its extensions."""
+    """Warn if both a patch and `imageFactory` set the installer. The machine may start without its extensions."""
     if successor.talos is None or not successor.talos.spec.entries("imageFactory"):
         return
     if installer := installer_of(successor):
@@ -154,8 +161,8 @@ def installer_beside_the_factory(successor: Successor) -> Iterator[Finding]:
         yield Finding(Level.WARNING, installer.of, installer.at, text)
 
 
-def _finding(successor: Successor, talos: _Talos, of: Part, at: Node, text: str) -> Finding:
-    return Finding(Level.ERROR if talos.certain else Level.WARNING, of, at, text, version_name(successor))
+def _make_finding(successor: Successor, talos: _TalosVersion, part: Part, node: Node, text: str) -> Finding:
+    return Finding(Level.ERROR if talos.certain else Level.WARNING, part, node, text, name=version_name(successor))
 
 
 def _oldest_kubernetes(talos: Minor) -> Minor | None:
@@ -164,18 +171,28 @@ def _oldest_kubernetes(talos: Minor) -> Minor | None:
     return supported[0] if supported else None
 
 
-def _kubernetes_versions(successor: Successor) -> Iterator[_Kubernetes]:
+def _kubernetes_versions(successor: Successor) -> Iterator[_KubernetesVersion]:
     """Yield the Kubernetes versions that Talos compares with its own: those in the tags of the component images."""
     images = kubernetes_images(successor)
     pinned = [image for image in images if image.named]
     all_pinned = bool(images) and len(pinned) == len(images)
     version = minor(successor.version.text())
     if version and not all_pinned:
-        yield _Kubernetes(version, f"version is {successor.version.text()[:40]}", successor.pool, successor.version)
-    for need in pinned:
-        tag = tag_of(need.image)
+        yield _KubernetesVersion(
+            version=version,
+            description=f"version is {successor.version.text()[:40]}",
+            part=successor.pool,
+            node=successor.version,
+        )
+    for required in pinned:
+        tag = tag_of(required.image)
         if version := minor(tag):
-            yield _Kubernetes(version, f"the {need.what} has the tag {tag}", need.of, need.at)
+            yield _KubernetesVersion(
+                version=version,
+                description=f"the {required.what} has the tag {tag}",
+                part=required.of,
+                node=required.at,
+            )
 
 
 def _talos_version_node(successor: Successor) -> Node | None:
@@ -187,28 +204,28 @@ def _talos_version_node(successor: Successor) -> Node | None:
     return node if node and node.value != "" else None
 
 
-def _declared_talos(successor: Successor) -> _Talos | None:
+def _declared_talos(successor: Successor) -> _TalosVersion | None:
     node = _talos_version_node(successor)
     if node is None:
         return None
     version = minor(node.text())
     if version is None:
         return None
-    return _Talos(version, f"talosVersion {label(version)}{_location(node)}", certain=True)
+    return _TalosVersion(version, f"talosVersion {label(version)}{_format_location(node)}", certain=True)
 
 
-def _target_talos(successor: Successor) -> _Talos | None:
+def _target_talos(successor: Successor) -> _TalosVersion | None:
     """Return the Talos that the provider generates for: `talosVersion`, but at most and by default its own."""
     declared = _declared_talos(successor)
     provider = successor.provider_talos
     if provider is None:
         return declared
     if _talos_version_node(successor) is None or (declared and provider < declared.version):
-        return _Talos(provider, f"the bootstrap provider's Talos {label(provider)}", certain=True)
+        return _TalosVersion(provider, f"the bootstrap provider's Talos {label(provider)}", certain=True)
     return declared
 
 
-def _running_talos(successor: Successor) -> _Talos | None:
+def _running_talos(successor: Successor) -> _TalosVersion | None:
     """Return the Talos version that the installer or the OS image is named after."""
     config = successor.talos
     if config is None:
@@ -217,7 +234,7 @@ def _running_talos(successor: Successor) -> _Talos | None:
     declared = _declared_talos(successor)
     if config.spec.entries("imageFactory") and declared:
         source = f"the installer that imageFactory builds for {declared.source}"
-        return _Talos(declared.version, source, certain=config.certain and installer is None)
+        return _TalosVersion(declared.version, source, certain=config.certain and installer is None)
 
     # The machines of other providers usually boot an installed Talos, and then never run the installer.
     runs_installer = is_metal(successor) or not successor.infrastructure_kind
@@ -230,27 +247,27 @@ def _running_talos(successor: Successor) -> _Talos | None:
     return _talos_of_installer(installer, is_run=runs_installer)
 
 
-def _talos_of_os_image(template: Part) -> _Talos | None:
+def _talos_of_os_image(template: Part) -> _TalosVersion | None:
     for name in versions_in_names(template):
         for numbers in name.versions:
             if min(SUPPORTED) <= numbers < FIRST_KUBERNETES:
                 version = (numbers[0], numbers[1])
                 source = f"Talos {label(version)}, after which {name.field} of {template} is named"
-                return _Talos(version, source, certain=False)
+                return _TalosVersion(version, source, certain=False)
     return None
 
 
-def _talos_of_installer(installer: Needed, *, is_run: bool) -> _Talos | None:
+def _talos_of_installer(installer: Needed, *, is_run: bool) -> _TalosVersion | None:
     """Return the Talos version in the installer's tag. `is_run` says whether the machine is known to run it."""
     tag = tag_of(installer.image)
     version = minor(tag) if re.match(r"v1\.\d+\.\d", tag) else None
     if version is None:
         return None
     certain = is_run and installer.of.certain and bool(_OFFICIAL_INSTALLER.search(installer.image.label))
-    return _Talos(version, f"the installer of Talos {tag}{_location(installer.at)}", certain)
+    return _TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.at)}", certain)
 
 
-def _boot_talos(successor: Successor) -> _Talos | None:
+def _boot_talos(successor: Successor) -> _TalosVersion | None:
     """Return the Talos of Sidero's Environment, which reads the configuration before any installer runs."""
     environment = successor.environments.get(successor.environment_name)
     if environment is None:
@@ -262,13 +279,15 @@ def _boot_talos(successor: Successor) -> _Talos | None:
     version = minor(number)
     if version is None:
         return None
+
     # A Server that is not at hand may name another Environment.
     if successor.server:
         is_server_known = successor.server.certain
     else:
         is_server_known = any(server.certain for server in successor.servers or ())
-    return _Talos(version, f"Talos {label(version)} of {environment}", certain=is_server_known and bool(official_path))
+    source = f"Talos {label(version)} of {environment}"
+    return _TalosVersion(version, source, certain=is_server_known and bool(official_path))
 
 
-def _location(node: Node) -> str:
+def _format_location(node: Node) -> str:
     return f" ({node.place.path}:{node.place.line})" if node.place.path else ""

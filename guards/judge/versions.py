@@ -1,4 +1,4 @@
-"""The rules for the Kubernetes version: its form, the step to it, and the images that are named after another one."""
+"""The rules for a pool's Kubernetes version: its format, the upgrade path, and images that name another version."""
 
 import re
 from collections.abc import Iterator
@@ -14,9 +14,9 @@ from guards.shared import sentences
 from guards.shared.remedies import safe
 from guards.talos.versions import minor
 
-_VERSION = re.compile(r"v?(0|[1-9]\d{0,8})(\.(0|[1-9]\d{0,8})){2}([-+][-+.\w]*)?", re.ASCII)
-"""The webhooks of Cluster API and of the control-plane providers add a missing `v`."""
-_TOLERATED = re.compile(r"v?\d{1,9}\.\d{1,9}", re.ASCII)
+_FULL_VERSION = re.compile(r"v?(0|[1-9]\d{0,8})(\.(0|[1-9]\d{0,8})){2}([-+][-+.\w]*)?", re.ASCII)
+"""A version such as `v1.36.1`. The `v` is optional, because the webhooks of Cluster API and its providers add it."""
+_VERSION_WITHOUT_PATCH = re.compile(r"v?\d{1,9}\.\d{1,9}", re.ASCII)
 FIRST_KUBERNETES = (1, 20)
 """In an image's name, a lower number is not taken for a Kubernetes version: it may be that of Talos."""
 
@@ -32,16 +32,20 @@ def version_name(successor: Successor) -> str:
 def version_format(successor: Successor) -> Iterator[Finding]:
     """Report a version that is not vX.Y.Z. Text that does not begin like a version is taken for a placeholder."""
     version = successor.version.text()
-    is_final = successor.pool.keeps_a_variable(version) or (re.match(r"[vV]?\d", version) and "${" not in version)
-    if is_final and not _VERSION.fullmatch(version):
-        text = f"version is {version[:40]!r}, expected vX.Y.Z such as v1.36.1"
-        # Talos uses the version as an image tag, so vX.Y fails there. Other workers may run with it. `verify` has a
-        # separate rule for the API server's rejection of such a version when it is newly set.
-        if _TOLERATED.fullmatch(version) and not successor.is_control_plane and not successor.uses_talos:
-            yield Finding(Level.WARNING, successor.pool, successor.version, text)
-        else:
-            text += ", so a new machine gets no Kubernetes; correct it in git"
-            yield Finding(Level.ERROR, successor.pool, successor.version, text, version_name(successor))
+    looks_like_version = re.match(r"[vV]?\d", version) and "${" not in version
+    is_final = successor.pool.keeps_a_variable(version) or looks_like_version
+    if not is_final or _FULL_VERSION.fullmatch(version):
+        return
+
+    text = f"version is {version[:40]!r}, expected vX.Y.Z such as v1.36.1"
+    # Talos uses the version as an image tag, so vX.Y fails there. Other workers may run with it. `verify` has a
+    # separate rule for the API server's rejection of such a version when it is newly set.
+    may_omit_patch = not successor.is_control_plane and not successor.uses_talos
+    if may_omit_patch and _VERSION_WITHOUT_PATCH.fullmatch(version):
+        yield Finding(Level.WARNING, successor.pool, successor.version, text)
+    else:
+        text += ", so a new machine gets no Kubernetes; correct it in git"
+        yield Finding(Level.ERROR, successor.pool, successor.version, text, name=version_name(successor))
 
 
 def minor_skip(successor: Successor) -> Iterator[Finding]:
@@ -58,6 +62,7 @@ def downgrade(successor: Successor) -> Iterator[Finding]:
     text = _step_violation(successor, "downgrade")
     if successor.before is None or not text:
         return
+
     old = minor(successor.before.version.text())
     new = minor(successor.version.text())
     if old and new == (old[0], old[1] - 1):
@@ -73,8 +78,9 @@ def _step_violation(successor: Successor, rule: str) -> str:
         return ""
     old = successor.before.version.text()
     new = successor.version.text()
-    if not _is_usable(old) or not _is_usable(new):
+    if not _is_parsable(old) or not _is_parsable(new):
         return ""
+
     violation = unsupported_step([old], new)
     if violation is None:
         return ""
@@ -86,8 +92,9 @@ def worker_skew(successor: Successor) -> Iterator[Finding]:
     """Report workers whose version Cluster API would refuse under the version of their control plane."""
     control_plane = successor.control_plane
     version = successor.version.text()
-    if not (control_plane and _is_usable(version) and _is_usable(control_plane.version.text())):
+    if not (control_plane and _is_parsable(version) and _is_parsable(control_plane.version.text())):
         return
+
     workers = replace(
         BLANK_POOL,
         version=version,
@@ -95,21 +102,23 @@ def worker_skew(successor: Successor) -> Iterator[Finding]:
         # Until it is their turn, kubeadm workers stay a minor version behind.
         joins_with_kubeadm=successor.rolls and successor.bootstrap_kind == "KubeadmConfig",
     )
-    if why := skew(workers, control_plane.version.text(), str(control_plane.pool)):
-        text = f"{why}, or Cluster API creates no replacement; correct it in git"
+    if cause := skew(workers, control_plane.version.text(), str(control_plane.pool)):
+        text = f"{cause}, or Cluster API creates no replacement; correct it in git"
         yield Finding(Level.ERROR, successor.pool, successor.version, text)
 
 
 def image_of_another_version(successor: Successor) -> Iterator[Finding]:
     """Warn if the OS image seems to be named after another Kubernetes version than the pool's."""
-    wanted = numbers_of(successor.version.text())
-    if not wanted or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
+    pool_version = numbers_of(successor.version.text())
+    if not pool_version or successor.uses_talos or successor.infrastructure is None:  # Talos pulls its kubelet
         return
+
     for field, node, versions in versions_in_names(successor.infrastructure):
-        named = [version for version in versions if version >= FIRST_KUBERNETES]
-        if named and not any(versions_agree(version, wanted) for version in named):
+        image_versions = [version for version in versions if version >= FIRST_KUBERNETES]
+        if image_versions and not any(versions_agree(version, pool_version) for version in image_versions):
+            image_version = ".".join(map(str, image_versions[0]))
             text = (
-                f"the image in {field} is named after v{'.'.join(map(str, named[0]))}, but {successor.pool} has "
+                f"the image in {field} is named after v{image_version}, but {successor.pool} has "
                 f"version {successor.version.text()}; unless it installs Kubernetes at boot, change the image too"
             )
             yield Finding(Level.WARNING, successor.infrastructure, node, text)
@@ -117,21 +126,22 @@ def image_of_another_version(successor: Successor) -> Iterator[Finding]:
 
 def pinned_component(successor: Successor) -> Iterator[Finding]:
     """Warn if a Talos patch pins the kubelet or another component to a version other than the pool's."""
-    wanted = numbers_of(successor.version.text())
-    if len(wanted) != 3:
+    pool_version = numbers_of(successor.version.text())
+    if len(pool_version) != 3:
         return
-    for need in kubernetes_images(successor):
-        tag = tag_of(need.image)
+
+    for required in kubernetes_images(successor):
+        tag = tag_of(required.image)
         pinned = numbers_of(tag)
-        if need.named and len(pinned) == 3 and pinned != wanted:
+        if required.named and len(pinned) == 3 and pinned != pool_version:
             text = (
-                f"the {need.what} is pinned to {tag}, so version {successor.version.text()} of "
+                f"the {required.what} is pinned to {tag}, so version {successor.version.text()} of "
                 f"{successor.pool} does not change it; change its tag too, or remove it from the patch"
             )
-            yield Finding(Level.WARNING, need.of, need.at, text)
+            yield Finding(Level.WARNING, required.of, required.at, text)
 
 
-def _is_usable(version: str) -> bool:
+def _is_parsable(version: str) -> bool:
     return len(version) < 100 and minor(version) is not None
 
 

@@ -21,6 +21,11 @@ COORDINATION = "coordination.k8s.io"
 EVENTS = "events.k8s.io"
 GATE = "capi-rollout.github.io"
 
+CLUSTER_WIDE = ""
+"""The namespace of a request for a cluster-scoped kind, or for the objects of all namespaces."""
+ANY_LABELS = ""
+"""The label selector that matches every object."""
+
 READ = ("get", "list", "watch")
 # The verbs that the steps use on Leases. `create` is separate because RBAC cannot restrict it to a name.
 LEASE_CREATE = ("create",)

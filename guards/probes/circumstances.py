@@ -19,11 +19,11 @@ from guards.storage.contradictions import BY_SIDERO, Circumstances, Erasure
 _MODE = "automatedCleaningMode"
 
 
-def circumstances(context: Context, pool: Pool, machine: Machine, item: Object) -> Circumstances:
-    """Return how this machine would be removed. `item` is its Machine object. Raises KubeError."""
+def circumstances(context: Context, pool: Pool, machine: Machine, machine_object: Object) -> Circumstances:
+    """Return how this machine would be removed. Raises KubeError."""
     parameters = context.parameters
     return Circumstances(
-        erasure=_erasure(context, mapping(item, "spec", "infrastructureRef")),
+        erasure=_read_erasure(context, mapping(machine_object, "spec", "infrastructureRef")),
         is_drained=not deletes_nodes_at_once(pool),
         remediation_deletes=parameters.max_remediations > 0 and parameters.remediate is not Remediate.REBOOT,
         health_checks=tuple(check.name for check in context.snapshot.health_checks if machine.name in check.machines),
@@ -35,22 +35,29 @@ def deletes_nodes_at_once(pool: Pool) -> bool:
     return pool.provider == TALOS.provider
 
 
-def _erasure(context: Context, infrastructure: Object) -> Erasure | None:
+def _read_erasure(context: Context, infrastructure: Object) -> Erasure | None:
     """Return what the provider of the referenced infrastructure machine does to its disks, or None if unknown."""
     kind = text(infrastructure, "kind")
     if kind == "MetalMachine":
         return BY_SIDERO
     if kind != "Metal3Machine":
         return None
+
     modes = _cleaning_modes(context, text(infrastructure, "name"))
     if modes == {"disabled"}:
-        clean = safe(f"set {_MODE}: metadata in the Metal3MachineTemplate")
-        return Erasure(Disks.KEPT, "Metal3's cleaning is disabled, so a successor may find old data", (clean,))
-    keep = safe(f"set {_MODE}: disabled in the Metal3MachineTemplates of the old and the new machines")
+        enable_cleaning = safe(f"set {_MODE}: metadata in the Metal3MachineTemplate")
+        effect = "Metal3's cleaning is disabled, so a successor may find old data"
+        return Erasure(Disks.KEPT, effect, (enable_cleaning,))
+
+    disable_cleaning = safe(f"set {_MODE}: disabled in the Metal3MachineTemplates of the old and the new machines")
     if modes:
-        return Erasure(Disks.WIPED, "Metal3 cleans the disks of the host", (keep,))
-    read = safe("if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them")
-    return Erasure(Disks.WIPED, f"Metal3 cleans the disks by default, and the host's {_MODE} is unknown", (keep, read))
+        return Erasure(Disks.WIPED, "Metal3 cleans the disks of the host", (disable_cleaning,))
+
+    allow_reading = safe(
+        "if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them"
+    )
+    assumption = f"Metal3 cleans the disks by default, and the host's {_MODE} is unknown"
+    return Erasure(Disks.WIPED, assumption, (disable_cleaning, allow_reading))
 
 
 def _cleaning_modes(context: Context, name: str) -> set[str]:
@@ -66,6 +73,7 @@ def _cleaning_modes(context: Context, name: str) -> set[str]:
         hosts = context.listed(context.cluster.discovered(METAL3, "BareMetalHost"), context.namespace)
     except (Forbidden, NotServed):  # only `preconditions.hosts` lets a run list the hosts
         return modes
+
     for host in hosts.values():
         consumer = mapping(host, "spec", "consumerRef")
         if (text(consumer, "kind"), text(consumer, "name")) == ("Metal3Machine", name):

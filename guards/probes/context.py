@@ -22,9 +22,6 @@ from guards.talos.ports import TalosHosts
 
 T = TypeVar("T")
 
-SECONDS = 4.0
-"""The total seconds, for all pools together, that an evaluation may spend on looking up images."""
-
 
 @dataclass(frozen=True, slots=True)
 class Tools:
@@ -75,9 +72,8 @@ class Context:
 
     def listed(self, kind: Kind, namespace: str, labels: str = "") -> Mapping[str, Object]:
         """Return the objects of a kind by name. An empty namespace lists a cluster-scoped kind."""
-        return self.shared(
-            (kind, namespace, labels), lambda: dict(self.cluster.list(kind, namespace, labels, _by_name))
-        )
+        key = (kind, namespace, labels)
+        return self.shared(key, lambda: dict(self.cluster.list(kind, namespace, labels, _by_name)))
 
     def shared(self, key: Hashable, read: Callable[[], T]) -> T:
         """Return the result of `read`, cached under `key` for one evaluation of the preconditions.
@@ -94,15 +90,17 @@ class Context:
             raise result
         return result
 
-    def template(self, named: Reference) -> Object | None:
+    def template(self, template_ref: Reference) -> Object | None:
         """Return a referenced object of the Cluster's namespace; None if it does not exist."""
-        return self.listed(self.cluster.discovered(named.group, named.kind), self.namespace).get(named.name)
+        kind = self.cluster.discovered(template_ref.group, template_ref.kind)
+        return self.listed(kind, self.namespace).get(template_ref.name)
 
     def object_of(self, pool: Pool) -> Object:
         """Return the pool's Kubernetes object. Raise Conflict if its UID or generation has changed since the poll."""
         key = "pool", pool.uid
         if key not in self.kept or whole(self.kept[key], "metadata", "generation") != pool.generation:
             self.kept[key] = self._read_pool(pool)
+
         item: Object = self.kept[key]
         if (required(item, "metadata", "uid"), whole(item, "metadata", "generation")) != (pool.uid, pool.generation):
             raise Conflict(f"{pool} has changed since the poll")
@@ -110,7 +108,8 @@ class Context:
 
     def adapter_of(self, pool: Pool) -> Adapter:
         """Return the provider adapter that matches the kind and API version of this control-plane pool."""
-        adapter = registry.of_version(pool.kind, required(self.object_of(pool), "apiVersion").rpartition("/")[2])
+        _, _, version = required(self.object_of(pool), "apiVersion").rpartition("/")
+        adapter = registry.of_version(pool.kind, version)
         assert adapter is not None, "a poll has only pools that an adapter reads"
         return adapter
 
@@ -125,10 +124,12 @@ class Context:
         if pool.scope is Scope.CONTROL_PLANE:
             adapter = self.adapter_of(pool)
             return adapter.bootstrap.name, mapping(self.object_of(pool), *adapter.config_path)
-        named = machine_template(self.object_of(pool)).bootstrap
-        if not named.name or (template := self.template(named)) is None:
+
+        template_ref = machine_template(self.object_of(pool)).bootstrap
+        template = self.template(template_ref) if template_ref.name else None
+        if template is None:
             return None
-        return named.kind.removesuffix("Template"), mapping(template, "spec", "template", "spec")
+        return template_ref.kind.removesuffix("Template"), mapping(template, "spec", "template", "spec")
 
     def _read_pool(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:
@@ -136,8 +137,10 @@ class Context:
             versions = tuple(adapter.version for adapter in adapters if adapter.provider == pool.provider)
             kind = registry.KINDS[pool.kind]
             return self.cluster.get(Kind(kind.name, kind.group, kind.plural, versions), self.namespace, pool.name)
+
         labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
-        if (deployment := self.listed(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)) is None:
+        deployment = self.listed(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)
+        if deployment is None:
             raise NotFound(f"{pool} no longer exists")
         return deployment
 

@@ -11,7 +11,7 @@ from guards.core.hosts.last_copies import leaving_nodes, pool_name, unwaived
 from guards.core.hosts.tracking import replacement_of
 from guards.core.poll import Poll
 from guards.probes.context import Context
-from guards.probes.volumes import failed_read_remedies, from_workload
+from guards.probes.workload_reads import failed_read_remedies, from_workload
 from guards.shared.remedies import in_workload_cluster
 from guards.shared.storage import parse_storage
 from guards.shared.text import printable
@@ -25,14 +25,17 @@ def storage_risks(context: Context, poll: Poll, host: FreedHost) -> tuple[DataRi
     A risk is either data that has no good copy on a remaining Node, or a storage system that cannot be read.
     """
     record = replacement_of(poll, host)
-    wipe = Wipe(host.node, leaving_nodes(poll), (record and record.departed_at) or host.since)
+    departed_at = record.departed_at if record else None
+    wipe = Wipe(host.node, leaving_nodes(poll), departed_at or host.since)
+
     risks = []
     for entry in parse_storage(poll.parameters.storage):
         last_copies = from_workload(context, KUBECONFIGS, partial(lost_by, wipe, entry))
-        if isinstance(last_copies, str):
+        if isinstance(last_copies, str):  # the cause of a failed read
             cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies, 400)}"
             risks.append(DataRisk(pool_name(poll, host), cause, failed_read_remedies(context, last_copies)))
             continue
+
         for copy in last_copies:
             remedies = tuple(in_workload_cluster(remedy) if remedy.commands else remedy for remedy in copy.remedies)
             risks.append(DataRisk(copy.name, copy.text, remedies))

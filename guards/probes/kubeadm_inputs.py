@@ -4,12 +4,12 @@ This takes a list of the Deployments in all namespaces. A run lacks that permiss
 """
 
 from guards.judge.kubeadm import provider_release
-from guards.kube.access import Kind
+from guards.kube.access import CLUSTER_WIDE, Kind
 from guards.kube.fields import items, text
 from guards.probes.context import Context
 
 _DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
-_LABEL = "cluster.x-k8s.io/provider=control-plane-kubeadm"
+_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=control-plane-kubeadm"
 
 
 def kubeadm_provider(context: Context) -> str:
@@ -19,7 +19,8 @@ def kubeadm_provider(context: Context) -> str:
     """
     if not context.cluster.allowed("list", _DEPLOYMENT.group, _DEPLOYMENT.plural, ""):
         return ""
+
     containers = []
-    for deployment in context.cluster.list(_DEPLOYMENT, "", _LABEL, dict):
+    for deployment in context.cluster.list(_DEPLOYMENT, CLUSTER_WIDE, _PROVIDER_SELECTOR, dict):
         containers += items(deployment, "spec", "template", "spec", "containers")
     return provider_release(text(container, "image") for container in containers)

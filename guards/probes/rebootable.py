@@ -29,23 +29,10 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
     for pool in context.snapshot.pools:
         if pool.reference in inventory.templates:
             outdated_machines |= {machine.name: machine for machine in machines_to_replace(context.snapshot, pool)}
+
     to_reboot = [host for host in inventory.hosts if host.needs_reboot and host.machine in outdated_machines]
     addresses = {host.name: (*outdated_machines[host.machine].addresses, *host.addresses) for host in to_reboot}
-
-    problems: dict[str, Problem | None] = {}
-    talos = context.tools.hosts
-    if talos is None:
-        problems = dict.fromkeys(addresses)  # only a pod has the credential, and the caller reports that
-    elif why_not := _credential_problem(talos, context):
-        cause = f"has no power management, and the run cannot reboot it ({why_not})"
-        problems = dict.fromkeys(addresses, Problem(cause, "store a Talos credential (docs/hosts.md#the-credential)"))
-    else:
-        answers = talos.identify(addresses)
-        for host in to_reboot:
-            answer = _find_installation(host, answers[host.name])
-            if isinstance(answer, Installation):
-                context.installations[host.machine] = answer
-            problems[host.name] = answer if isinstance(answer, Problem) else None
+    problems = _try_hosts(context, to_reboot, addresses)
 
     hosts = []
     for host in inventory.hosts:
@@ -56,6 +43,25 @@ def with_reboots(context: Context, inventory: Inventory) -> Inventory:
         else:
             hosts.append(host)
     return replace(inventory, hosts=tuple(hosts))
+
+
+def _try_hosts(context: Context, hosts: list[Host], addresses: dict[str, tuple[str, ...]]) -> dict[str, Problem | None]:
+    """Contact the hosts, and return for each name why the run could not reboot that host, or None if it could."""
+    talos = context.tools.hosts
+    if talos is None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
+        return dict.fromkeys(addresses)
+    if credential_error := _credential_problem(talos, context):
+        cause = f"has no power management, and the run cannot reboot it ({credential_error})"
+        return dict.fromkeys(addresses, Problem(cause, "store a Talos credential (docs/hosts.md#the-credential)"))
+
+    problems: dict[str, Problem | None] = {}
+    answers = talos.identify(addresses)
+    for host in hosts:
+        answer = _find_installation(host, answers[host.name])
+        if isinstance(answer, Installation):
+            context.installations[host.machine] = answer
+        problems[host.name] = answer if isinstance(answer, Problem) else None
+    return problems
 
 
 def _credential_problem(talos: TalosHosts, context: Context) -> str | None:
@@ -81,6 +87,7 @@ def _find_installation(host: Host, answers: Iterable[Installation | Unanswered])
             return answer
         else:
             failures.append(f"{answer.address}: the host has the UUID {answer.uuid}")
+
     details = "; ".join(failures) or "it has no IP address"
     return Problem(
         f"has no power management, and does not identify itself to the run ({details})",

@@ -7,7 +7,7 @@ marked as clean. A Server's spec can hold its BMC password, so no function retur
 from collections.abc import Collection
 
 from guards.core.freed import ServerState
-from guards.kube.access import ENDPOINT_SLICE, INFRASTRUCTURE, SIDERO
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, ENDPOINT_SLICE, INFRASTRUCTURE, SIDERO
 from guards.kube.fields import at, flag, is_deleting, items, required, text
 from guards.kube.ports import ManagementCluster, Object
 
@@ -17,10 +17,11 @@ BOOT_SERVICE = "kubernetes.io/service-name=sidero-http"
 
 def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str, ServerState]:
     """Return the state of those of the named Servers that exist. Raises KubeError."""
-    metal_machines = cluster.list(cluster.discovered(INFRASTRUCTURE, "MetalMachine"), "", "", _server_reference)
-    servers = dict(cluster.list(cluster.discovered(SIDERO, "Server"), "", "", _with_name))
+    machine_kind = cluster.discovered(INFRASTRUCTURE, "MetalMachine")
+    metal_machines = cluster.list(machine_kind, CLUSTER_WIDE, ANY_LABELS, _server_reference)
+    servers = dict(cluster.list(cluster.discovered(SIDERO, "Server"), CLUSTER_WIDE, ANY_LABELS, _with_name))
     # The bindings come last, because a new one is the first sign that a Server is in use again.
-    bound = cluster.list(cluster.discovered(INFRASTRUCTURE, "ServerBinding"), "", "", _name)
+    bound_servers = cluster.list(cluster.discovered(INFRASTRUCTURE, "ServerBinding"), CLUSTER_WIDE, ANY_LABELS, _name)
 
     states = {}
     for name in servers.keys() & set(names):
@@ -28,11 +29,11 @@ def read_servers(cluster: ManagementCluster, names: Collection[str]) -> dict[str
         states[name] = ServerState(
             accepted=flag(server, "spec", "accepted") and not is_deleting(server),
             has_power_management=has_power_management(server),
-            bound=name in bound,
+            bound=name in bound_servers,
             in_use=flag(server, "status", "inUse"),
             clean=flag(server, "status", "isClean"),
             wiping=_is_wiping(server),
-            named_by=tuple(machine for machine, wanted in metal_machines if wanted == name),
+            named_by=tuple(machine for machine, server_name in metal_machines if server_name == name),
         )
     return states
 
@@ -47,9 +48,10 @@ def has_power_management(server: Object) -> bool:
 
 def boot_service_nodes(cluster: ManagementCluster) -> list[str] | None:
     """Return the Nodes on which Sidero is ready to serve network boots, or None if it has no such Service."""
-    slices = cluster.list(ENDPOINT_SLICE, "", BOOT_SERVICE, lambda item: items(item, "endpoints"))
+    slices = cluster.list(ENDPOINT_SLICE, CLUSTER_WIDE, BOOT_SERVICE, lambda item: items(item, "endpoints"))
     if not slices:
         return None
+
     nodes = []
     for endpoints in slices:
         for endpoint in endpoints:

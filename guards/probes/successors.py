@@ -2,7 +2,7 @@
 
 Those rules also check files in git, so they take no Kubernetes objects. They take a `Successor`, a description of the
 machine that the pool would create next, in which each contributing object is a `Part`. A value from a file carries its
-line number, and a value from the cluster has the location NOWHERE.
+line number, and a value from the cluster has `NOWHERE` instead.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -15,7 +15,7 @@ from guards.judge.findings import Level, Rule
 from guards.judge.kubeadm import needs_binding
 from guards.judge.rules import OF_THE_GATE, RULES, judge
 from guards.judge.successor import NOWHERE, Means, Part, Successor
-from guards.kube.access import CLUSTER, SIDERO
+from guards.kube.access import CLUSTER, CLUSTER_WIDE, SIDERO
 from guards.kube.capi.references import Reference
 from guards.kube.capi.templates import machine_template
 from guards.kube.errors import Forbidden, KubeError, NotServed, Unauthenticated, WentBack
@@ -31,8 +31,8 @@ from guards.shared.text import printable
 
 OF_IMAGES = tuple(rule for rule in RULES if rule.precondition == "missing-image")
 OF_THE_CONFIGURATION = tuple(rule for rule in RULES if rule not in (*OF_IMAGES, *OF_THE_GATE))
-_STATUS = {Level.ERROR: Status.FAILED, Level.UNKNOWN: Status.UNKNOWN}
-_TEMPLATE = ("spec", "template", "spec")
+_STATUS_BY_LEVEL = {Level.ERROR: Status.FAILED, Level.UNKNOWN: Status.UNKNOWN}
+_TEMPLATE_SPEC_PATH = ("spec", "template", "spec")
 
 
 def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
@@ -43,6 +43,7 @@ def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
         raise
     except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
         return
+
     for outcome in outcomes(pool, successor, OF_THE_CONFIGURATION):
         # The remaining outcomes would only tell the user that talosctl is off.
         if outcome.status is Status.FAILED or outcome.is_warning or outcome.rule == "removed-flag":
@@ -52,15 +53,15 @@ def evident(context: Context, pool: Pool) -> Iterator[Outcome]:
 def outcomes(pool: Pool, successor: Successor, rules: Iterable[Rule]) -> Iterator[Outcome]:
     """Apply the rules to the pool's next machine, and return their findings as outcomes, without duplicates."""
     results = []
-    for rule, problem in judge(successor, rules):
-        message = problem.text if str(problem.of) == pool.reference else f"{problem.of}: {problem.text}"
+    for rule, finding in judge(successor, rules):
+        message = finding.text if str(finding.of) == pool.reference else f"{finding.of}: {finding.text}"
         outcome = Outcome(
-            rule.precondition,
-            _STATUS.get(problem.level, Status.SKIPPED),
-            pool.reference,
-            problem.waiver,
-            printable(message, 900),
-            is_warning=problem.level is Level.WARNING,
+            rule=rule.precondition,
+            status=_STATUS_BY_LEVEL.get(finding.level, Status.SKIPPED),
+            pool=pool.reference,
+            name=finding.waiver,
+            text=printable(message, 900),
+            is_warning=finding.level is Level.WARNING,
         )
         results.append(outcome)
     return iter(dict.fromkeys(results))
@@ -73,7 +74,7 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
     """
     is_control_plane = pool.scope is Scope.CONTROL_PLANE
     pool_part = Part(pool.kind, pool.name, written(mapping(context.object_of(pool), "spec"), NOWHERE))
-    bootstrap_kind, bootstrap = _bootstrap(context, pool)
+    bootstrap_kind, bootstrap = _read_bootstrap(context, pool)
     is_talos = bootstrap_kind == "TalosConfig"
 
     reference = context.infrastructure_of(pool)
@@ -81,37 +82,40 @@ def successor_of(context: Context, pool: Pool, means: Means) -> Successor:
     # A run has only the permissions of its probes. `plan` has talosctl, and the user's permissions.
     may_read_servers = bool(means.talosctl) or Probe.HOSTS in probes
     may_read_classes = may_read_servers or bool(means.look_up) or Probe.IMAGES in probes
-    infrastructure = _infrastructure(context, reference)
-    servers, server_class = _sidero_hosts(
+    infrastructure = _read_infrastructure(context, reference)
+    servers, server_class = _read_sidero_hosts(
         context, pool, infrastructure, with_servers=may_read_servers and is_talos, with_class=may_read_classes
     )
 
     versions = [machine.version for machine in context.snapshot.machines_in(pool) if machine.version]
-    oldest = min(versions, key=numbers, default="")
+    oldest_version = min(versions, key=numbers, default="")
     needs_environments = bool(servers or server_class) and Probe.IMAGES in probes
-    needs_provider = is_control_plane and bootstrap_kind == "KubeadmConfig" and needs_binding(oldest, pool.version)
+    needs_provider = (
+        is_control_plane and bootstrap_kind == "KubeadmConfig" and needs_binding(oldest_version, pool.version)
+    )
     runs_talosctl = bool(means.talosctl) and is_talos
+
     return Successor(
-        pool_part,
-        is_control_plane,
-        Node(pool.version, NOWHERE),
-        bootstrap_kind,
-        bootstrap,
-        reference.kind,
-        infrastructure,
-        server_class,
-        servers,
+        pool=pool_part,
+        is_control_plane=is_control_plane,
+        version=Node(pool.version, NOWHERE),
+        bootstrap_kind=bootstrap_kind,
+        bootstrap=bootstrap,
+        infrastructure_kind=reference.kind,
+        infrastructure=infrastructure,
+        server_class=server_class,
+        servers=servers,
         environments=context.once(talos_inputs.environments) if needs_environments else {},
-        network=_network(context) if runs_talosctl else None,
+        network=_read_network(context) if runs_talosctl else None,
         provider_talos=context.once(talos_inputs.provider_talos) if runs_talosctl else None,
         provider=context.parameters.control_plane_provider,
         kubeadm_provider=context.once(kubeadm_provider) if needs_provider else "",
-        before=Successor(pool_part, is_control_plane, Node(oldest, NOWHERE)),
+        before=Successor(pool_part, is_control_plane, Node(oldest_version, NOWHERE)),
         means=means,
     )
 
 
-def _bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
+def _read_bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
     """Return the kind of the pool's bootstrap configuration, and that configuration if it was read."""
     if pool.scope is Scope.CONTROL_PLANE:
         kind = context.adapter_of(pool).bootstrap.name
@@ -120,27 +124,29 @@ def _bootstrap(context: Context, pool: Pool) -> tuple[str, Part | None]:
         template = machine_template(context.object_of(pool)).bootstrap
         kind = template.kind.removesuffix("Template")
         owner = (template.kind, template.name)
+
     config = None
     if kind == "TalosConfig" or pool.scope is Scope.CONTROL_PLANE:
         config = context.bootstrap_of(pool)
     if kind == "KubeadmConfig" and config is None:
         with suppress(_Inaccessible):  # under a Talos control plane, a run may not read these templates
             config = _try_read(lambda: context.bootstrap_of(pool))
+
     if config is None:
         return kind, None
     _, spec = config
     return kind, Part(*owner, written(spec, NOWHERE))
 
 
-def _infrastructure(context: Context, reference: Reference) -> Part | None:
+def _read_infrastructure(context: Context, reference: Reference) -> Part | None:
     try:
         template = _try_read(lambda: context.template(reference))
     except _Inaccessible:
         return None
-    return _part(reference.kind, reference.name, template, *_TEMPLATE)
+    return _make_part(reference.kind, reference.name, template, *_TEMPLATE_SPEC_PATH)
 
 
-def _sidero_hosts(
+def _read_sidero_hosts(
     context: Context, pool: Pool, template: Part | None, *, with_servers: bool, with_class: bool
 ) -> tuple[tuple[Part, ...] | None, Part | None]:
     """Return the Servers and the ServerClass that an infrastructure template selects. Each is None if not read.
@@ -149,6 +155,7 @@ def _sidero_hosts(
     """
     if template is None:
         return None, None
+
     class_name = template.spec.text("serverClassRef", "name")
     is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
     servers = server_class = None
@@ -156,8 +163,8 @@ def _sidero_hosts(
         servers = talos_inputs.servers(context, pool, template)
     if with_class and class_name and not is_pinned:
         with suppress(_Inaccessible):
-            classes = _try_read(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), ""))
-            server_class = _part("ServerClass", class_name, classes.get(class_name), "spec")
+            classes = _try_read(lambda: context.listed(context.cluster.discovered(SIDERO, "ServerClass"), CLUSTER_WIDE))
+            server_class = _make_part("ServerClass", class_name, classes.get(class_name), "spec")
     return servers, server_class
 
 
@@ -175,11 +182,11 @@ def _try_read(read: Callable[[], T]) -> T:
         raise _Inaccessible from error
 
 
-def _part(kind: str, name: str, item: Object | None, *path: str) -> Part | None:
+def _make_part(kind: str, name: str, item: Object | None, *path: str) -> Part | None:
     return None if item is None else Part(kind, name, written(mapping(item, *path), NOWHERE))
 
 
-def _network(context: Context) -> Node:
+def _read_network(context: Context) -> Node:
     """Return the Cluster's network, to which a JSON6902 patch may refer."""
     key = "successor", "network"
     if key not in context.kept:

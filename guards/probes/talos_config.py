@@ -6,6 +6,7 @@ generate and validate the configuration beforehand.
 
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import cache
 
 from guards.core.model import Pool
 from guards.core.outcomes import Outcome, Status
@@ -18,21 +19,29 @@ from guards.talos.talosctl import Talosctl, Unavailable, session
 
 
 def talos_config(context: Context, pool: Pool) -> Iterator[Outcome]:
-    """Yield what speaks against the configuration of the pool's next machine, and what could not be checked."""
+    """Yield each fault in the configuration of the pool's next machine, and what could not be checked."""
     with ExitStack() as stack:
-        opened: list[Talosctl] = []
 
-        def talosctl() -> Talosctl:
-            if not opened:
-                if (program := context.tools.talosctl()) is None:
-                    raise Unavailable("talosctl is not available; install it")
-                opened.append(stack.enter_context(session(program)))
-            return opened[0]
+        @cache
+        def open_talosctl() -> Talosctl:
+            """Start a talosctl session on first use."""
+            program = context.tools.talosctl()
+            if program is None:
+                raise Unavailable("talosctl is not available; install it")
+            return stack.enter_context(session(program))
 
-        successor = successor_of(context, pool, Means(talosctl=talosctl, live=True, kept=context.kept))
+        successor = successor_of(context, pool, Means(talosctl=open_talosctl, live=True, kept=context.kept))
         if successor.uses_talos and successor.talos is None:
             template_ref = machine_template(context.object_of(pool)).bootstrap
             text = f"{template_ref.kind} {template_ref.name}: it does not exist"
             fix = safe(f"create {template_ref.kind} {template_ref.name}, or correct the reference in git")
-            yield Outcome("talos-config", Status.UNKNOWN, pool.reference, template_ref.name, text, remedies=(fix,))
+            yield Outcome(
+                rule="talos-config",
+                status=Status.UNKNOWN,
+                pool=pool.reference,
+                name=template_ref.name,
+                text=text,
+                remedies=(fix,),
+            )
+
         yield from outcomes(pool, successor, OF_THE_CONFIGURATION)

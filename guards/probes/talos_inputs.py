@@ -9,7 +9,14 @@ from collections.abc import Iterator, Mapping
 from guards.core.model import Pool
 from guards.judge.successor import NOWHERE, SERVER_KEYS, Part
 from guards.judge.talos.releases import built_on
-from guards.kube.access import INFRASTRUCTURE, SIDERO, TALOS_PROVIDER, TALOS_PROVIDER_NAME, TALOS_PROVIDER_NAMESPACE
+from guards.kube.access import (
+    CLUSTER_WIDE,
+    INFRASTRUCTURE,
+    SIDERO,
+    TALOS_PROVIDER,
+    TALOS_PROVIDER_NAME,
+    TALOS_PROVIDER_NAMESPACE,
+)
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import flag, is_deleting, items, mapping, text, texts
 from guards.kube.ports import Object
@@ -18,7 +25,7 @@ from guards.probes.context import Context
 from guards.shared.located import written
 from guards.talos.versions import Minor
 
-_LABEL = "cluster.x-k8s.io/provider=bootstrap-talos"
+_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=bootstrap-talos"
 
 
 def servers(context: Context, pool: Pool, template: Part) -> tuple[Part, ...] | None:
@@ -32,40 +39,50 @@ def servers(context: Context, pool: Pool, template: Part) -> tuple[Part, ...] | 
 
 
 def _candidate_servers(context: Context, pool: Pool, template: Part) -> Iterator[Part]:
-    def listed(group: str, kind: str) -> Mapping[str, Object]:
-        return context.listed(context.cluster.discovered(group, kind), "")
+    """Yield the Server that the template names, or else the usable Servers of its ServerClass."""
 
-    servers = listed(SIDERO, "Server")
-    if pinned := template.spec.text("serverRef", "name"):
-        names = [pinned]
+    def list_all(group: str, kind: str) -> Mapping[str, Object]:
+        return context.listed(context.cluster.discovered(group, kind), CLUSTER_WIDE)
+
+    servers = list_all(SIDERO, "Server")
+    if pinned_server := template.spec.text("serverRef", "name"):
+        names = [pinned_server]
     else:
-        server_class = listed(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
-        server_of = context.once(_servers_by_machine)
-        used_by_the_pool = {server_of.get(machine.name) for machine in context.snapshot.machines_in(pool)}
+        server_class = list_all(SIDERO, "ServerClass").get(template.spec.text("serverClassRef", "name"), {})
+        server_by_machine = context.once(_servers_by_machine)
+        used_by_the_pool = {server_by_machine.get(machine.name) for machine in context.snapshot.machines_in(pool)}
         names = [name for name in texts(server_class, "status", "serversInUse") if name in used_by_the_pool]
         names += texts(server_class, "status", "serversAvailable")
+
     for name in names:
         if name not in servers:
             continue
         item = servers[name]
-        if pinned or (flag(item, "spec", "accepted") and not (flag(item, "spec", "cordoned") or is_deleting(item))):
+        if pinned_server or _can_be_allocated(item):
             spec = {key: value for key, value in mapping(item, "spec").items() if key in SERVER_KEYS}
             yield Part("Server", name, written(spec, NOWHERE))
 
 
+def _can_be_allocated(server: Object) -> bool:
+    return flag(server, "spec", "accepted") and not flag(server, "spec", "cordoned") and not is_deleting(server)
+
+
 def _servers_by_machine(context: Context) -> dict[str, str]:
-    holders = context.listed(context.cluster.discovered(INFRASTRUCTURE, "MetalMachine"), context.namespace)
-    return {machine_of(item, context.namespace): text(item, "spec", "serverRef", "name") for item in holders.values()}
+    metal_machines = context.listed(context.cluster.discovered(INFRASTRUCTURE, "MetalMachine"), context.namespace)
+    return {
+        machine_of(item, context.namespace): text(item, "spec", "serverRef", "name") for item in metal_machines.values()
+    }
 
 
 def environments(context: Context) -> dict[str, Part]:
     """Return the Environments without their kernel arguments, which can hold a token."""
     try:
-        by_name = context.listed(context.cluster.discovered(SIDERO, "Environment"), "")
+        by_name = context.listed(context.cluster.discovered(SIDERO, "Environment"), CLUSTER_WIDE)
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return {}
+
     urls = {name: text(item, "spec", "initrd", "url") for name, item in by_name.items()}
     return {name: Part("Environment", name, written({"initrd": {"url": url}}, NOWHERE)) for name, url in urls.items()}
 
@@ -76,11 +93,14 @@ def provider_talos(context: Context) -> Minor | None:
         try:
             deployments = [context.cluster.get(TALOS_PROVIDER, TALOS_PROVIDER_NAMESPACE, TALOS_PROVIDER_NAME)]
         except NotFound:  # it is installed elsewhere, and a user of `plan` may be allowed to search all namespaces
-            deployments = list(context.cluster.list(TALOS_PROVIDER, "", _LABEL, lambda item: item))
+            deployments = list(
+                context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _PROVIDER_SELECTOR, lambda item: item)
+            )
     except Unauthenticated:
         raise
     except (Forbidden, NotServed):
         return None
+
     containers = []
     for deployment in deployments:
         containers += items(deployment, "spec", "template", "spec", "containers")

@@ -21,6 +21,8 @@ from guards.storage.steps import Refused
 
 @dataclass(frozen=True, slots=True)
 class Accounts:
+    """Opens clients for one workload cluster, and verifies their permissions."""
+
     values: Mapping[str, str]
     """The values that the run passes to a hook. `cluster` and `namespace` select the kubeconfig."""
     secrets: Secrets
@@ -30,17 +32,18 @@ class Accounts:
 
     def client(self, secret: str) -> Client:
         """Return a client for this cluster's kubeconfig in a Secret. Raises Refused if it is missing or invalid."""
-        source = self._source(secret)
+        source = self._describe_source(secret)
         folder = self.folder / secret
         folder.mkdir(exist_ok=True)
+
         try:
-            kubeconfig = self.secrets(secret, self._key)
+            kubeconfig = self.secrets(secret, self._kubeconfig_key)
             if not kubeconfig:
                 raise Unusable(f"{source} is missing")
             endpoint = from_kubeconfig(kubeconfig, source, folder)
         except Unusable as error:
             raise self.refusal(str(error)) from error
-        return Client(Connection(self._key, "", lambda: endpoint), sleep=self.sleep)
+        return Client(Connection(self._kubeconfig_key, "", lambda: endpoint), sleep=self.sleep)
 
     def require(self, client: Client, secret: str, grants: Iterable[Grant]) -> None:
         """Raise Refused unless the client's account has all of these permissions, apart from advisory ones."""
@@ -51,7 +54,7 @@ class Accounts:
             for resource, verb, name in product(grant.resources, grant.verbs, names):
                 if not client.allowed(verb, grant.group, resource, grant.namespace, name):
                     scope = grant.namespace or "the cluster"
-                    raise self.refusal(f"{self._source(secret)} may not {verb} {resource} in {scope}")
+                    raise self.refusal(f"{self._describe_source(secret)} may not {verb} {resource} in {scope}")
 
     def refusal(self, cause: str) -> Refused:
         """Return an error that ends the step without retries, and tells the user to connect the cluster again."""
@@ -59,8 +62,8 @@ class Accounts:
         return Refused(cause, final=True, command=connect)
 
     @property
-    def _key(self) -> str:
+    def _kubeconfig_key(self) -> str:
         return talosconfig_key(self.values["namespace"], self.values["cluster"])
 
-    def _source(self, secret: str) -> str:
-        return f"key {self._key} of Secret {secret}"
+    def _describe_source(self, secret: str) -> str:
+        return f"key {self._kubeconfig_key} of Secret {secret}"

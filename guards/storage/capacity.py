@@ -15,12 +15,14 @@ from guards.shared.storage import Entry
 
 @dataclass(frozen=True, slots=True)
 class Capacity:
-    """How many places for copies a system has after a replacement. The checks wait for the data to fill them."""
+    """How many disks, or their equivalent, a storage system has after a replacement, and how many it should have."""
 
     unit: str
     """The plural of what is counted, and where, such as `OSDs running on Node a`."""
     found: int
+    """The number that is usable now. The health checks, not this rule, wait for the data to fill them."""
     wanted: int
+    """The expected number, which is usually what the old machine had."""
     causes: tuple[Remedy, ...]
     """What to do about each likely cause of a shortage, the likeliest first."""
     lowering: Remedy | None = None
@@ -41,19 +43,24 @@ def shortage(
     machine = values["machine"]
     key = annotation_of(entry)
     accepted = _accepted_count(annotations.get(key, ""), machine)
+
     for capacity in capacities:
         wanted = capacity.wanted
-        # If the number is a setting of the system, its check would keep failing in spite of the annotation.
+        # The annotation cannot lower a setting of the system, such as the instances of a PostgreSQL Cluster, because
+        # the system's health check would keep failing.
         if accepted is not None and not capacity.lowering:
             wanted = min(wanted, accepted)
         if capacity.found >= wanted:
             continue
+
         cause = f"the storage of {machine} has not come back: there are {capacity.found} of {wanted} {capacity.unit}"
         if capacity.evidence:
             cause += f"; {capacity.evidence}"
-        accept = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.found}"
-        on_purpose = Remedy(f"if you removed a disk on purpose, accept {capacity.found}", accept, Risk.SAFEGUARDS)
-        return cause, (*capacity.causes, capacity.lowering or on_purpose)
+
+        command = f"kubectl annotate --overwrite node {values['successor_node']} {key}={machine}:{capacity.found}"
+        advice = f"if you removed a disk on purpose, accept {capacity.found}"
+        accept_fewer = Remedy(advice, command, Risk.SAFEGUARDS)
+        return cause, (*capacity.causes, capacity.lowering or accept_fewer)
     return None
 
 

@@ -19,7 +19,7 @@ class Erasure:
     disks: Disks
     text: str
     remedies: tuple[Remedy, ...] = ()
-    """How to make it do the opposite."""
+    """How to make the provider keep the disks instead of wiping them, or the reverse."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,12 +30,15 @@ class Circumstances:
     """None for a provider of which nothing is known."""
     is_drained: bool = True
     remediation_deletes: bool = False
+    """Whether the run's remediation may delete the Machine, and not only reboot it."""
     health_checks: tuple[str, ...] = ()
     """The MachineHealthChecks that select it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Contradiction:
+    """One way in which a `storage` entry does not match how a machine would be removed."""
+
     name: str
     """The name by which it is waived."""
     text: str
@@ -52,17 +55,22 @@ def contradictions(entry: Entry, circumstances: Circumstances) -> Iterator[Contr
     erasure = circumstances.erasure
     if erasure and erasure.disks is not entry.disks:
         text = f"the {entry.kind} entry has disks: {entry.disks}, but {erasure.text}"
-        correct = safe(f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`")
+        correct_entry = safe(f"set disks: {erasure.disks} in the {entry.kind} entry, and run `capi-rollout install`")
         # A wrong `kept` holds the machine, because it turns off rules that protect the data. `wiped` only warns: even
         # if nothing erases the old disks, it is correct when the successor gets another host.
         holds = entry.disks is Disks.KEPT
-        yield Contradiction(f"{entry.kind}/{entry.disks}", text, (correct, *erasure.remedies), holds)
+        yield Contradiction(
+            name=f"{entry.kind}/{entry.disks}", text=text, remedies=(correct_entry, *erasure.remedies), holds=holds
+        )
+
     if not circumstances.is_drained and (effect := profile_of(entry).without_drain):
         text = f"the Talos provider removes a control-plane Node without a drain, so {effect}"
         yield Contradiction(f"{entry.kind}/drain", text)
+
     if circumstances.remediation_deletes:
         text = "remediation may delete a Machine before its copies are recorded, and the storage step then fails"
         yield Contradiction("remediation", text, (safe("set parameters: {remediate: reboot}"),))
+
     for name in circumstances.health_checks:
         text = f"MachineHealthCheck {name} may delete a machine without a permit, even if it has the last copy"
         fix = safe(f"leave the machines with data out of the selector of MachineHealthCheck {name}")

@@ -27,11 +27,11 @@ class LastCopy:
     rule: RuleId = "last-copy"
     """`storage-setup` if nothing would be lost, but the Node's drain or steps could not finish."""
     only_blocks_drain: bool = False
-    """Whether it is harmless to a Machine that skips its drain, or has a timeout for it."""
+    """If true, the hold does not apply to a Machine that skips its drain or has a drain timeout."""
     only_if_node_goes_at_once: bool = False
-    """Whether it applies only to a Machine whose provider deletes the Node before any deletion hook has run."""
+    """If true, the hold applies only where the provider deletes the Node before any deletion hook has run."""
     unless_annotated: str = ""
-    """The annotation of a Machine to which it does not apply."""
+    """If set, the hold does not apply to a Machine that has this annotation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +53,10 @@ class Copies:
     last: tuple[LastCopy, ...] = ()
     """The reasons to hold Nodes: last copies, and settings under which a replacement could not finish."""
     lifted: frozenset[str] = frozenset()
-    """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the operator lifts during a drain.
+    """The PodDisruptionBudgets, as `NAMESPACE/NAME`, that the system's operator lifts during a drain.
 
-    Unlike `Profile.waivers`, they are exact, for a system whose budgets no pattern can tell from others.
+    Most systems use a name pattern in `Profile.waivers` instead. CloudNativePG names its budgets after the user's
+    databases, so they must be listed here.
     """
     missing: tuple[Shortage, ...] = ()
     """The data that lacks a copy. This is for reports only, because the health checks already hold the rollout."""
@@ -82,6 +83,7 @@ class Wipe:
     leaving: frozenset[str]
     """The Nodes of all hosts that are to be wiped."""
     departed_at: datetime
+    """When the removal of the host's machine began."""
 
 
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> list[LastCopy]:

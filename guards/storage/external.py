@@ -1,4 +1,4 @@
-"""The drivers whose data is always outside the machines."""
+"""The volume drivers that always keep their data outside the machines, where a rollout cannot wipe it."""
 
 EXTERNAL_DRIVERS = frozenset({
     # Clouds and hypervisors

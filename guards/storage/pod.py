@@ -60,48 +60,55 @@ class Pod:
     def main(self, verb: str, encoded: str) -> Exit:
         """Run a phase, its `TRIAL` or `ACCESS` with a hook's encoded values, and return the exit code."""
         try:
-            values = dict.fromkeys(VALUES, "") | TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
+            passed_values = TypeAdapter(dict[str, str]).validate_json(base64.b64decode(encoded))
+            values = dict.fromkeys(VALUES, "") | passed_values
             (entry,) = parse_storage(values.get(ENTRY, ""))
             phase = Phase.BEFORE_MACHINE if verb == ACCESS else Phase(verb.removeprefix(f"{TRIAL} "))
         except ValueError:
-            self._fail(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
+            self._report_failure(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
             return Exit.CONTRACT
+
         try:
             if verb.startswith(TRIAL):
-                result = self._try(entry, phase, values)
+                result = self._run_trial(entry, phase, values)
             else:
-                result = self._run(entry, phase, values, only_access=verb == ACCESS)
+                result = self._run_phase(entry, phase, values, only_access=verb == ACCESS)
         except Refused as refusal:
             self._report_refusal(refusal, values, is_trial=verb.startswith(TRIAL))
             return Exit.REFUSED
         except Exception as error:
-            self._fail(f"internal error: {error!r}")
+            self._report_failure(f"internal error: {error!r}")
             raise
-        self._output(result)
+
+        self._write_output(result)
         _log(f"{entry.name} {verb}: done")
         return Exit.DONE
 
-    def _try(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
+    def _run_trial(self, entry: Entry, phase: Phase, values: Mapping[str, str]) -> str:
         with TemporaryDirectory() as folder:
-            return tried(entry, phase, Accounts(values, mounted(self.secrets), Path(folder), self.sleep), _log)
+            accounts = Accounts(values=values, secrets=mounted(self.secrets), folder=Path(folder), sleep=self.sleep)
+            return tried(entry, phase, accounts, _log)
 
-    def _run(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
+    def _run_phase(self, entry: Entry, phase: Phase, values: Mapping[str, str], *, only_access: bool) -> str:
         """Verify the permissions, run the phase and return the hook's result. With `only_access`, only verify."""
         profile = profile_of(entry)
         changer_secret = storage_secret(entry.kind)
         if phase not in profile.steps:
             raise Refused(f"{entry.name} has no {phase} step in this image; next: capi-rollout export, then sync")
+
         deadline = self.monotonic() + patience(entry, phase)
         may_change = profile.steps[phase].changes
+
         with ExitStack() as stack:
             folder = Path(stack.enter_context(TemporaryDirectory()))
-            accounts = Accounts(values, mounted(self.secrets), folder, self.sleep)
+            accounts = Accounts(values=values, secrets=mounted(self.secrets), folder=folder, sleep=self.sleep)
 
             @cache
             def client(secret: str) -> Client:
                 return stack.enter_context(closing(accounts.client(secret)))
 
             def changer() -> Client:
+                """Return the client that may change the storage system, if this step is allowed to."""
                 if not may_change:
                     raise Refused(f"the {phase} step of {entry.name} may not change anything", final=True)
                 return client(changer_secret)
@@ -112,6 +119,7 @@ class Pod:
                 has_changer_secret = only_access or may_change
                 if is_before_removal and has_changer_secret and profile.changes_anything:
                     accounts.require(client(changer_secret), changer_secret, profile.changes)
+
                 try:
                     require_read_only(call.reader, f"the kubeconfig in Secret {KUBECONFIGS}")
                 except Unusable as error:
@@ -119,30 +127,35 @@ class Pod:
                 if is_before_removal and not only_access:
                     accounts.require(call.reader, KUBECONFIGS, profile.reads)
 
-            call = Call(entry, values, client(KUBECONFIGS), changer, self.sleep, _log)
+            call = Call(
+                entry=entry, values=values, reader=client(KUBECONFIGS), changer=changer, sleep=self.sleep, say=_log
+            )
             retry(call, self.monotonic, verify_permissions, deadline)
             if only_access:
                 return ""
-            return Sequence(phase, call, system_of(entry), profile, self.monotonic).run(deadline)
+            sequence = Sequence(phase, call, system_of(entry), profile, self.monotonic)
+            return sequence.run(deadline)
 
     def _report_refusal(self, refusal: Refused, values: Mapping[str, str], *, is_trial: bool) -> None:
+        """Write a refusal to the log, the termination message and the step's outputs, where the run reads it."""
         if is_trial:  # the row of a trial has a field for the command
-            self._fail(refusal.cause)
-            self._output(refusal.command)
+            self._report_failure(refusal.cause)
+            self._write_output(refusal.command)
         else:
-            self._fail(str(refusal))
+            self._report_failure(str(refusal))
+
         if refusal.remedies:
             remedies = tuple(in_workload_cluster(remedy) for remedy in refusal.remedies)
-            self._output(encode_refusal(Refusal(refusal.cause, remedies)), OUTPUT)
+            self._write_output(encode_refusal(Refusal(refusal.cause, remedies)), OUTPUT)
         if values.get(SKIP):
             _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {values[SKIP]}")
 
-    def _output(self, result: str, name: str = "result") -> None:
+    def _write_output(self, result: str, name: str = "result") -> None:
         if result:
             self.outputs.mkdir(parents=True, exist_ok=True)
             (self.outputs / name).write_text(result)
 
-    def _fail(self, text: str) -> None:
+    def _report_failure(self, text: str) -> None:
         _log(text)
         with suppress(OSError):  # the exit code still reports the failure
             self.termination_log.write_text(printable(text, LONGEST_MESSAGE))

@@ -13,10 +13,12 @@ from guards.shared.hooks import Phase
 from guards.shared.storage import Entry
 from guards.shared.workload_access import Grant
 
-STEP_READS = (Grant("", ("nodes",), ("get",)),)
+STEP_READS = (Grant(group="", resources=("nodes",), verbs=("get",)),)
 """What the read-only account needs for any system that has steps."""
 TIME_TO_END = 180
 """The seconds by which a hook's timeout exceeds `patience`, for starting the pod and undoing a preparation."""
+_RETRY_SECONDS = 300
+_AFTER_MACHINE_RETRY_SECONDS = 600
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,8 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
+    """The health checks, steps, waivers and permissions that one `storage` entry stands for."""
+
     checks: tuple[Check, ...]
     steps: Mapping[Phase, Step] = field(default_factory=dict)
     waivers: tuple[str, ...] = ()
@@ -42,7 +46,7 @@ class Profile:
     tested: str = ""
     """How far the system was tested, if not completely. Shown wherever it is offered."""
     manual: str = ""
-    """What a person does after a machine of which there is no record."""
+    """The instructions for cleaning up by hand, if a machine was removed before its data was recorded."""
     without_drain: str = ""
     """What happens if a Node with data is deleted without a drain. Empty if the system does not rely on one."""
 
@@ -53,9 +57,12 @@ class Profile:
 
 def patience(entry: Entry, phase: Phase) -> int:
     """Return for how many seconds a step retries after a refusal."""
-    return entry.grace_seconds + 600 if phase is Phase.AFTER_MACHINE else 300
+    if phase is Phase.AFTER_MACHINE:
+        return entry.grace_seconds + _AFTER_MACHINE_RETRY_SECONDS
+    return _RETRY_SECONDS
 
 
 def profile_of(entry: Entry) -> Profile:
+    """Load the `profile` module of the entry's storage system, and return the entry's profile."""
     profile: Profile = import_module(f"guards.storage.{entry.kind}.profile").profile(entry)
     return profile

@@ -18,11 +18,13 @@ from guards.shared.storage import Entry
 from guards.storage.steps import Record, Refused
 
 VERSION = 1
-_COMPRESSED = "zlib:"
+_COMPRESSED_PREFIX = "zlib:"
 
 
 @dataclass(frozen=True, slots=True)
 class Receipt:
+    """What a storage system had on one machine, and the identity of that machine."""
+
     version: int
     entry: str
     cluster: str
@@ -31,18 +33,20 @@ class Receipt:
     node_uid: str
     """Empty if the Node object did not exist."""
     boot_id: str
+    """The Node's boot ID before the removal, which later helps to tell the old machine from its successor."""
     record: Record
     retried: bool = False
-    """Whether the machine was a successor that did not work, so that the next one must not take after it."""
+    """Whether the machine was a successor that did not work. The next successor inherits nothing from it."""
 
     def text(self) -> str:
         """Return the receipt as JSON, compressed only if it must be. Raises Refused if the run would not store it."""
         fields = asdict(self)
         if not self.retried:
             del fields["retried"]
+
         text = json.dumps(fields, separators=(",", ":"))
         if len(text) > LONGEST_RESULT:
-            text = _COMPRESSED + base64.b64encode(zlib.compress(text.encode(), 9)).decode()
+            text = _COMPRESSED_PREFIX + base64.b64encode(zlib.compress(text.encode(), 9)).decode()
         if len(text) > LONGEST_RESULT:
             raise Refused(
                 f"the record of Node {self.node} has {len(text)} bytes, but a run stores only {LONGEST_RESULT}; "
@@ -62,10 +66,12 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
     subject = f"the record of what {entry.kind} kept on {values['machine']}"
     if not values["prepared"]:
         raise Refused(f"{subject} is missing, as after a removal without a permit", final=True)
+
     try:
-        receipt = _parsed(values["prepared"])
+        receipt = _parse_receipt(values["prepared"])
     except (ValueError, zlib.error):
         raise Refused(f"{subject} is unreadable", final=True) from None
+
     if receipt.version != VERSION:
         raise Refused(f"{subject} has version {receipt.version}, but this release reads {VERSION}", final=True)
     if (receipt.entry, receipt.cluster, receipt.machine, receipt.node) != owner(entry, values):
@@ -74,9 +80,10 @@ def read_receipt(entry: Entry, values: Mapping[str, str]) -> Receipt:
     return receipt
 
 
-def _parsed(text: str) -> Receipt:
-    if text.startswith(_COMPRESSED):
-        text = zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED), validate=True)).decode()
+def _parse_receipt(text: str) -> Receipt:
+    if text.startswith(_COMPRESSED_PREFIX):
+        compressed = base64.b64decode(text.removeprefix(_COMPRESSED_PREFIX), validate=True)
+        text = zlib.decompress(compressed).decode()
     return TypeAdapter(Receipt).validate_json(text, strict=True)
 
 
@@ -88,9 +95,10 @@ def other_receipts(entry: Entry, values: Mapping[str, str]) -> list[Receipt]:
     receipts = []
     for text in json.loads(values.get(OTHERS) or "[]"):
         try:
-            receipt = _parsed(text)
+            receipt = _parse_receipt(text)
         except (ValueError, zlib.error):
             continue  # the step of that machine reports it
+
         entry_name, cluster, _, _ = owner(entry, values)
         if (receipt.version, receipt.entry, receipt.cluster) != (VERSION, entry_name, cluster):
             continue

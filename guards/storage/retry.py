@@ -32,6 +32,7 @@ def retry(call: Call, monotonic: Callable[[], float], attempt: Callable[[], T], 
         except KubeError as error:
             denials = 0
             refusal = Refused(str(error))
+
         if refusal.final or monotonic() + PAUSE > deadline:
             raise refusal
         if str(refusal) != last_logged:

@@ -16,6 +16,8 @@ from guards.storage.receipt import Receipt
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
+    """The identity and the readiness of a Node in the workload cluster."""
+
     uid: str
     boot_id: str
     reports: bool
@@ -26,7 +28,10 @@ class NodeState:
 
 @dataclass(frozen=True, slots=True)
 class Nodes:
-    """The Nodes that now have the names of the machine's and of its successor's. They may be the same."""
+    """The Nodes that now have the old machine's Node name and the successor's Node name.
+
+    Both are the same Node if the successor has reused the name. Each is None if no Node has that name.
+    """
 
     old: NodeState | None
     new: NodeState | None
@@ -49,27 +54,30 @@ def objection(entry: Entry, values: Mapping[str, str], receipt: Receipt, nodes: 
     """
     if not values.get(GONE_AT):
         return f"Machine {receipt.machine} is not known to be gone"
-    if _still_runs(receipt, nodes.old, is_successor=values["successor_node"] == receipt.node):
+    if _may_still_run(receipt, nodes.old, is_successor=values["successor_node"] == receipt.node):
         return f"Machine {receipt.machine} is gone, but its Node {receipt.node} still runs; shut its host down"
-    since = datetime.fromisoformat(values[GONE_AT])
+
+    grace_starts = datetime.fromisoformat(values[GONE_AT])
     if values["successor"]:
         if nodes.new is None or nodes.new.ready_since is None:
             return f"the Node of the successor {values['successor']} is not Ready"
-        since = max(since, nodes.new.ready_since)
-    since = min(since, nodes.first_seen)  # a clock that is ahead must not prolong the wait
-    grace_ends = since + timedelta(seconds=entry.grace_seconds)
+        grace_starts = max(grace_starts, nodes.new.ready_since)
+    grace_starts = min(grace_starts, nodes.first_seen)  # a clock that is ahead must not prolong the wait
+
+    grace_ends = grace_starts + timedelta(seconds=entry.grace_seconds)
     if now < grace_ends:
         return f"a disk that survived may return until {grace_ends:%H:%M:%S} UTC"
     return ""
 
 
-def _still_runs(receipt: Receipt, node: NodeState | None, *, is_successor: bool) -> bool:
+def _may_still_run(receipt: Receipt, node: NodeState | None, *, is_successor: bool) -> bool:
     """Return whether the Node that now has the old name may be the old machine.
 
     `is_successor` says that the successor's Node has the same name as the old one.
     """
     if node is None or not node.reports:
         return False
+
     is_new_object = node.uid != receipt.node_uid
     has_rebooted = bool(node.boot_id and receipt.boot_id) and node.boot_id != receipt.boot_id
     if is_successor:  # it can take over the Node object, so one sign of another machine is enough

@@ -46,43 +46,48 @@ class Sequence:
     def run(self, deadline: float) -> str:
         """Do the phase's work and return the hook's result. Raises Refused, at the latest soon after the deadline."""
         if self.phase is Phase.BEFORE_MACHINE:
-            return self._before(deadline)
+            return self._run_before_machine(deadline)
         if self.phase is Phase.AFTER_MACHINE:
-            self._after(deadline)
+            self._run_after_machine(deadline)
         else:
-            self._release(None, deadline)
+            self._release(record=None, deadline=deadline)
         return ""
 
-    def _before(self, deadline: float) -> str:
-        receipt = self._retry(self._record, deadline)
+    def _run_before_machine(self, deadline: float) -> str:
+        """Record what the system keeps on the machine, prepare the system, and return the receipt's text."""
+        receipt = self._retry(self._make_receipt, deadline)
         result = receipt.text()  # first, so that nothing is prepared if the run cannot store the receipt
         if not receipt.record:
             return result
+
         try:
             step = self._for_machine(receipt, other_receipts(self.call.entry, self.call.values))
-            self._retry(lambda: step._apply(self.system.prepare, receipt.record), deadline)
+            self._retry(lambda: step._apply_actions(self.system.prepare, receipt.record), deadline)
         except Refused as refusal:
-            raise self._released(refusal, receipt.record) from None
+            raise self._release_after_refusal(refusal, receipt.record) from None
         return result
 
-    def _record(self) -> Receipt:
+    def _make_receipt(self) -> Receipt:
         name = self.call.values["node"]
-        node = self._node(name) or NodeState("", "", reports=False, ready_since=None)
+        node = self._read_node(name) or NodeState("", "", reports=False, ready_since=None)
         record = self.system.record(self.call) if name else {}
         self.call.say(f"recorded on Node {name or '(none)'}: {record or 'nothing'}")
+
         retried = bool(other_receipts(self.call.entry, self.call.values))
         return Receipt(VERSION, *owner(self.call.entry, self.call.values), node.uid, node.boot_id, record, retried)
 
-    def _after(self, deadline: float) -> None:
+    def _run_after_machine(self, deadline: float) -> None:
+        """Discard or await the recorded copies, wait for the successor's capacity, and undo the preparation."""
         entry, values = self.call.entry, self.call.values
         try:
             receipt = read_receipt(entry, values)
         except Refused as refusal:
             manual = f"; nothing was discarded. By hand: {self.profile.manual or 'see docs/storage.md'}"
-            raise self._released(Refused(f"{refusal}{manual}"), None) from refusal
+            raise self._release_after_refusal(Refused(f"{refusal}{manual}"), record=None) from refusal
         if not receipt.record:
             self.call.say(f"{entry.kind} kept nothing on {receipt.machine}")
             return
+
         try:
             if may_return(entry, values):
                 self._retry(partial(self.system.await_return, self.call, receipt.record), deadline)
@@ -91,7 +96,8 @@ class Sequence:
             if values["successor"] and not receipt.retried:  # the step of the first machine waits for its capacity
                 self._await_capacity(receipt.record, deadline)
         except Refused as refusal:
-            raise self._released(refusal, receipt.record) from None
+            raise self._release_after_refusal(refusal, receipt.record) from None
+
         self._release(receipt.record, max(deadline, self.monotonic() + LAST_RELEASE))
 
     def _for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "Sequence":
@@ -104,10 +110,12 @@ class Sequence:
     def _discard_all(self, receipt: Receipt, deadline: float) -> None:
         """Discard the copies of this machine, and of every other machine that the replacement has removed."""
         receipts = [receipt]
-        # What a retried successor has left behind may keep the next one from getting its disks.
+        # An earlier successor that did not work can have left objects behind, such as Ceph OSDs, which would keep the
+        # current successor from getting its disks.
         for other in other_receipts(self.call.entry, self.call.values):
             if other.machine != self.call.values["successor"]:
                 receipts.append(other)
+
         for removed in receipts:
             step = self._for_machine(removed, receipts)
             self._retry(partial(step._discard, removed, first_seen={}), deadline)
@@ -119,20 +127,20 @@ class Sequence:
         """
 
         def remaining_actions(call: Call, record: Record) -> list[Action]:
-            old_node = self._node(receipt.node)
-            new_node = self._node(call.values["successor_node"])
+            old_node = self._read_node(receipt.node)
+            new_node = self._read_node(call.values["successor_node"])
             now = call.reader.now()
             nodes = Nodes(old_node, new_node, first_seen.setdefault(new_node, now))
             if reason := objection(call.entry, call.values, receipt, nodes, now):
                 raise Refused(reason)
             return self.system.discard(call, record)
 
-        applied = self._apply(remaining_actions, receipt.record)
-        if applied:  # only new evidence shows that they took effect, and whether more is left
+        applied = self._apply_actions(remaining_actions, receipt.record)
+        if applied:  # the next attempt reads the system again, to see whether the actions worked and more are left
             raise Refused(f"not yet confirmed: {applied[-1].text}")
 
     def _await_capacity(self, record: Record, deadline: float) -> None:
-        """Wait until the capacity is back. After PROMPT_AFTER, make the system look at the new disks once more."""
+        """Wait until the capacity is back. If that takes long, make the system look at the new disks once more."""
         require = partial(self._require_capacity, record)
         try:
             self._retry(require, min(deadline, self.monotonic() + PROMPT_AFTER))
@@ -140,7 +148,7 @@ class Sequence:
             if refusal.final:
                 raise
             try:
-                self._apply(self.system.prompt, record)
+                self._apply_actions(self.system.prompt, record)
             except (Refused, KubeError) as error:  # the capacity may still come, and its absence is what to report
                 self.call.say(f"not done: {error}")
             self._retry(require, deadline)
@@ -149,15 +157,17 @@ class Sequence:
         call = self.call
         capacities = self.system.capacity(call, record)
         successor_node = node_named(call, call.values["successor_node"]) or {}
-        if missing := shortage(call.entry, call.values, capacities, string_map(successor_node, "annotations")):
+        annotations = string_map(successor_node, "annotations")
+        if missing := shortage(call.entry, call.values, capacities, annotations):
             cause, remedies = missing
             raise Refused(cause, remedies=remedies)
 
     def _release(self, record: Record | None, deadline: float) -> None:
+        """Undo the preparation for this record, or for all machines if `record` is None."""
         if self.profile.steps[self.phase].changes:
-            self._retry(lambda: self._apply(self.system.release, record), deadline)
+            self._retry(lambda: self._apply_actions(self.system.release, record), deadline)
 
-    def _released(self, refusal: Refused, record: Record | None) -> Refused:
+    def _release_after_refusal(self, refusal: Refused, record: Record | None) -> Refused:
         """Undo what was prepared, and return the refusal with any failure to do so."""
         try:
             self._release(record, self.monotonic() + LAST_RELEASE)
@@ -167,12 +177,12 @@ class Sequence:
             return Refused(cause, command=refusal.command, remedies=refusal.remedies)
         return refusal
 
-    def _apply(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:
+    def _apply_actions(self, decide: Callable[[Call, T], list[Action]], record: T) -> list[Action]:
         """Apply and return the actions of `decide`. Raises Refused once their evidence is stale."""
-        began = self.monotonic()
+        started_at = self.monotonic()
         actions = decide(self.call, record)
         for action in actions:
-            if self.monotonic() - began > FRESH:
+            if self.monotonic() - started_at > FRESH:
                 raise Refused(f"the evidence is older than {FRESH:.0f}s, so this was not done: {action.text}")
             self.call.say(action.text)
             action.apply()
@@ -181,17 +191,18 @@ class Sequence:
     def _retry(self, attempt: Callable[[], T], deadline: float) -> T:
         return retry(self.call, self.monotonic, attempt, deadline)
 
-    def _node(self, name: str) -> NodeState | None:
+    def _read_node(self, name: str) -> NodeState | None:
         node = node_named(self.call, name)
         if node is None:
             return None
+
         ready = ready_condition(items(node, "status", "conditions"))
         status = text(ready, "status")
         # The kubelet's clock sets the transition, and may be behind.
         since = max(created(node), instant(ready, "lastTransitionTime") or created(node))
         return NodeState(
-            required(node, "metadata", "uid"),
-            text(node, "status", "nodeInfo", "bootID"),
+            uid=required(node, "metadata", "uid"),
+            boot_id=text(node, "status", "nodeInfo", "bootID"),
             reports=status in ("True", "False"),
             ready_since=since if status == "True" else None,
         )

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from importlib import import_module
 from typing import Any, Protocol, cast
 
+from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.ports import Object
@@ -45,6 +46,7 @@ class Call:
     values: Mapping[str, str]
     """The values of a hook, such as `node` and `successor_node`."""
     reader: Client
+    """The read-only client for the workload cluster."""
     changer: Callable[[], Client]
     """Returns the client that may change the system. Only steps with `Step.changes` have it."""
     sleep: Callable[[float], None]
@@ -101,6 +103,7 @@ class System(Protocol):
 
 
 def system_of(entry: Entry) -> System:
+    """Load the `steps` module of the entry's storage system."""
     return cast(System, import_module(f"guards.storage.{entry.kind}.steps"))
 
 
@@ -109,6 +112,6 @@ def node_named(call: Call, name: str) -> Object | None:
     if not name:
         return None
     try:
-        return call.reader.get(NODE, "", name)
+        return call.reader.get(NODE, CLUSTER_WIDE, name)
     except NotFound:
         return None

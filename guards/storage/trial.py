@@ -24,7 +24,7 @@ MOST_NODES = 30
 """The number of Nodes that a drill reads. Each takes several requests."""
 
 
-def tried(entry: Entry, phase: Phase, accounts: Accounts, say: Callable[[str], None]) -> str:
+def tried(entry: Entry, phase: Phase, accounts: Accounts, log: Callable[[str], None]) -> str:
     """Run the trial, and return what the step would destroy on the Nodes that a drill names. Raises Refused.
 
     A run names no Nodes, and its trial sends no request. Otherwise an unreachable workload cluster would fail the run,
@@ -35,12 +35,20 @@ def tried(entry: Entry, phase: Phase, accounts: Accounts, say: Callable[[str], N
     with closing(accounts.client(KUBECONFIGS)) as reader:
         if not nodes:
             return ""
+
         try:
             require_read_only(reader, f"the kubeconfig in Secret {KUBECONFIGS}")
             accounts.require(reader, KUBECONFIGS, profile_of(entry).reads)
             if phase is not Phase.AFTER_MACHINE:  # no other phase destroys anything
                 return ""
-            call = Call(entry, accounts.values, reader, _no_changer, accounts.sleep, say)
+            call = Call(
+                entry=entry,
+                values=accounts.values,
+                reader=reader,
+                changer=_refuse_changes,
+                sleep=accounts.sleep,
+                say=log,
+            )
             return "\n".join(at_stake(call, system, nodes.split(",")))
         except (Forbidden, Unusable) as error:
             raise accounts.refusal(str(error)) from error
@@ -52,9 +60,11 @@ def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
     """Yield a line for each Node on which the system keeps something."""
     destroys = call.entry.disks is Disks.WIPED and profile_of(call.entry).changes_anything
     verb = "destroy" if destroys else "destroy nothing, and wait for"
+
     records = {}
     for node in nodes[:MOST_NODES]:
         records[node] = system.record(replace(call, values={**call.values, "node": node}))
+
     for node, record in records.items():
         if record:
             yield f"after {node} it would {verb} {system.describe(record)}"
@@ -64,5 +74,5 @@ def at_stake(call: Call, system: System, nodes: list[str]) -> Iterator[str]:
         yield f"{len(nodes) - MOST_NODES} more Nodes were not read"
 
 
-def _no_changer() -> Client:
+def _refuse_changes() -> Client:
     raise Refused("a trial may not change anything", final=True)

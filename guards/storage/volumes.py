@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import chain
 from typing import TypeVar
 
-from guards.kube.access import CLAIM, Kind
+from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import annotation, at, is_deleting, items, mapping, owner, required, string_map, text, texts
 from guards.kube.ports import Object
@@ -75,6 +75,8 @@ class Source:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Volume:
+    """A PersistentVolume."""
+
     name: str
     uid: str
     version: str
@@ -86,12 +88,15 @@ class Volume:
     is_path: bool
     """Whether it is a `local` or `hostPath` volume, and so is on a Node whatever its affinity says."""
     terms: tuple[Term, ...]
+    """The terms of its required node affinity."""
     storage_class: str = ""
     source: Source = Source()
 
 
 @dataclass(frozen=True, slots=True)
 class LocalVolume:
+    """A node-local volume, and the name of the Node that has its data."""
+
     node: str
     volume: Volume
 
@@ -102,23 +107,25 @@ def local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list
     The account needs `guards.shared.workload_access.LOCAL_VOLUMES`. Generic ephemeral volumes, which end with their
     pod, are left out.
     """
-    listed = reader.list(VOLUME, "", "", read_volume)
-    volumes = [volume for volume in listed if volume.bound and (volume.is_path or volume.terms)]
+    all_volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
+    volumes = [volume for volume in all_volumes if volume.bound and (volume.is_path or volume.terms)]
     if not volumes:
         return []
-    nodes = reader.list(NODE, "", "", read_node) if nodes is None else nodes
+
+    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node) if nodes is None else nodes
     ephemeral = ephemeral_claims(reader)
     volumes = [volume for volume in volumes if volume.claim_uid not in ephemeral]
-    placed = nodes_by_volume(reader, volumes, nodes)
+    volume_nodes = nodes_by_volume(reader, volumes, nodes)
+
     local: list[LocalVolume] = []
     for volume in volumes:
-        local += (LocalVolume(node, volume) for node in placed[volume.name])
+        local += (LocalVolume(node, volume) for node in volume_nodes[volume.name])
     return sorted(local, key=lambda placement: (placement.volume.claim, placement.node))
 
 
 def ephemeral_claims(reader: Client) -> set[str]:
     """Return the UIDs of the claims that end with their pod."""
-    return set(reader.list(CLAIM, "", "", _uid_if_ephemeral)) - {""}
+    return set(reader.list(CLAIM, CLUSTER_WIDE, ANY_LABELS, _uid_if_ephemeral)) - {""}
 
 
 def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
@@ -127,21 +134,22 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
     for node in nodes:
         for label in (*node.labels.items(), ("metadata.name", node.name)):
             by_label.setdefault(label, []).append(node)
+
     affinities = {volume.terms for volume in volumes}
-    pinned = {terms: _pinned_to(terms, nodes, by_label) for terms in affinities}
-    placed: dict[str, set[str]] = {}
+    pinned = {terms: _find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
+    volume_nodes: dict[str, set[str]] = {}
     for volume in volumes:
         # The affinity of an external volume names a zone, which may have only one Node.
-        placed[volume.name] = set() if volume.source.driver in EXTERNAL_DRIVERS else pinned[volume.terms]
+        volume_nodes[volume.name] = set() if volume.source.driver in EXTERNAL_DRIVERS else pinned[volume.terms]
 
     # A path that no affinity pins is on whichever Node mounts it.
-    loose = [volume for volume in volumes if volume.is_path and not placed[volume.name]]
-    mounted: dict[str, set[str]] = {}
+    loose = [volume for volume in volumes if volume.is_path and not volume_nodes[volume.name]]
+    nodes_by_claim: dict[str, set[str]] = {}
     namespaces = {volume.claim.partition("/")[0] for volume in loose}
-    for mounts in pods_in(reader, namespaces, _mounts):
+    for mounts in pods_in(reader, namespaces, _parse_mounts):
         for claim, node_name in mounts:
-            mounted.setdefault(claim, set()).add(node_name)
-    return placed | {volume.name: mounted.get(volume.claim, set()) for volume in loose}
+            nodes_by_claim.setdefault(claim, set()).add(node_name)
+    return volume_nodes | {volume.name: nodes_by_claim.get(volume.claim, set()) for volume in loose}
 
 
 def pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
@@ -151,14 +159,14 @@ def pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -
         return read(pod) if required(pod, "metadata", "namespace") in namespaces else None
 
     if len(namespaces) > MOST_NAMESPACES:
-        return [pod for pod in reader.list(POD, "", "", read_if_wanted) if pod is not None]
+        return [pod for pod in reader.list(POD, CLUSTER_WIDE, ANY_LABELS, read_if_wanted) if pod is not None]
     pods = []
     for namespace in sorted(namespaces):
-        pods += reader.list(POD, namespace, "", read)
+        pods += reader.list(POD, namespace, ANY_LABELS, read)
     return pods
 
 
-def _pinned_to(
+def _find_pinned_nodes(
     terms: tuple[Term, ...], nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
 ) -> set[str]:
     """Return the name of the only Node that an affinity selects. Empty if it selects several.
@@ -167,15 +175,15 @@ def _pinned_to(
     """
     selected: set[str] = set()
     for term in terms:
-        for node in _candidates(term, nodes, by_label):
+        for node in _candidate_nodes(term, nodes, by_label):
             if term.selects(node):
                 selected.add(node.name)
             if len(selected) > 1:
                 return set()
-    return selected or _spelled_out(terms)
+    return selected or _literal_node_names(terms)
 
 
-def _spelled_out(terms: tuple[Term, ...]) -> set[str]:
+def _literal_node_names(terms: tuple[Term, ...]) -> set[str]:
     """Return the value of each `In` requirement that has only one value, which may be the name of a deleted Node."""
     names = set()
     for term in terms:
@@ -185,7 +193,9 @@ def _spelled_out(terms: tuple[Term, ...]) -> set[str]:
     return names
 
 
-def _candidates(term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]) -> Iterable[Node]:
+def _candidate_nodes(
+    term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str, str], list[Node]]
+) -> Iterable[Node]:
     """Return the Nodes that meet the term's narrowest `In`, so that not every volume is compared with every Node."""
     narrowest: Iterable[Node] = nodes
     fewest = len(nodes)
@@ -200,6 +210,7 @@ def _candidates(term: Term, nodes: Collection[Node], by_label: Mapping[tuple[str
 
 
 def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
+    """Return whether a Node's labels or fields meet one requirement of a node selector."""
     key, operator, values = requirement
     if operator not in ("Gt", "Lt"):
         return meets_expression(actual.get(key), operator, values)
@@ -218,7 +229,12 @@ def is_ready(item: Object) -> bool:
 
 def read_node(item: Object) -> Node:
     addresses = tuple(text(row, "address") for row in items(item, "status", "addresses"))
-    return Node(required(item, "metadata", "name"), string_map(item, "labels"), is_ready(item), addresses)
+    return Node(
+        name=required(item, "metadata", "name"),
+        labels=string_map(item, "labels"),
+        ready=is_ready(item),
+        addresses=addresses,
+    )
 
 
 def read_volume(item: Object) -> Volume:
@@ -236,19 +252,19 @@ def read_volume(item: Object) -> Volume:
         is_path=is_path,
         terms=tuple(map(read_term, terms)),
         storage_class=text(item, "spec", "storageClassName"),
-        source=_source(item),
+        source=_parse_source(item),
     )
 
 
 def read_term(term: Object) -> Term:
-    return Term(_requirements(term, "matchExpressions"), _requirements(term, "matchFields"))
+    return Term(_parse_requirements(term, "matchExpressions"), _parse_requirements(term, "matchFields"))
 
 
-def _requirements(term: Object, key: str) -> tuple[Requirement, ...]:
+def _parse_requirements(term: Object, key: str) -> tuple[Requirement, ...]:
     return tuple((text(row, "key"), text(row, "operator"), texts(row, "values")) for row in items(term, key))
 
 
-def _source(volume: Object) -> Source:
+def _parse_source(volume: Object) -> Source:
     for field, source in mapping(volume, "spec").items():
         if isinstance(source, dict) and field not in _NOT_A_SOURCE:
             return Source(
@@ -273,7 +289,7 @@ def _uid_if_ephemeral(claim: Object) -> str:
     return required(claim, "metadata", "uid") if owner(claim).kind == "Pod" else ""
 
 
-def _mounts(pod: Object) -> list[tuple[str, str]]:
+def _parse_mounts(pod: Object) -> list[tuple[str, str]]:
     """Return each claim of a scheduled pod, with the pod's Node."""
     namespace, node = required(pod, "metadata", "namespace"), text(pod, "spec", "nodeName")
     claims = (text(volume, "persistentVolumeClaim", "claimName") for volume in items(pod, "spec", "volumes"))

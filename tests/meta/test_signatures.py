@@ -1,6 +1,6 @@
 """Whatever is loaded by name is also listed where mypy verifies it."""
 
-from guards.probes.prober import _FUNCTIONS
+from guards.probes.prober import _PROBE_FUNCTIONS
 from guards.probes.signatures import PROBES
 from guards.shared.storage import StorageKind
 from guards.storage.signatures import COPIES, LOSSES, PROFILES, SYSTEMS
@@ -15,4 +15,4 @@ def test_every_storage_system_is_listed() -> None:
 
 def test_every_probe_is_listed() -> None:
     listed = {f"{probe.__module__}.{probe.__name__}" for probe in PROBES}
-    assert {f"guards.probes.{name}" for name in _FUNCTIONS.values()} <= listed
+    assert {f"guards.probes.{name}" for name in _PROBE_FUNCTIONS.values()} <= listed

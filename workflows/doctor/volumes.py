@@ -8,7 +8,7 @@ from guards.checks.outcome import Unusable
 from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
-from guards.probes.volumes import SECONDS
+from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
 from guards.shared.workload_access import KUBECONFIGS
 from workflows.connect.volumes import Survey, policy_of, pools_of, survey
 from workflows.live.checks import AT_ONCE, secrets_in
@@ -28,7 +28,7 @@ def _survey_cluster(secrets: Secrets, site: Site, cluster: Cluster) -> Survey | 
     """Return the cluster's volumes that the config file does not account for, or the message of the read error."""
     try:
         workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
-        with workload.session(KUBECONFIGS, SECONDS) as reader:
+        with workload.session(KUBECONFIGS, WORKLOAD_READ_SECONDS) as reader:
             return survey(reader, policy_of(site, cluster), pools_of(cluster))
     except (KubeError, OSError, Unusable, ValueError) as error:
         return str(error)

@@ -18,7 +18,7 @@ from guards.kube.fields import annotation, controller, items, label, text
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.circumstances import deletes_nodes_at_once
-from guards.probes.volumes import SECONDS
+from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
 from guards.shared.workload_access import KUBECONFIGS
 from guards.storage.volumes import NODE, POD
 from workflows.live.checks import secrets_in
@@ -83,7 +83,7 @@ def read_undrained(management: Client, workload: WorkloadCluster, *, manages_its
     try:
         if manages_itself:
             return _read(management)
-        with workload.session(KUBECONFIGS, SECONDS) as reader:
+        with workload.session(KUBECONFIGS, WORKLOAD_READ_SECONDS) as reader:
             return _read(reader)
     except (KubeError, OSError, Unusable, ValueError) as error:
         return Undrained(error=str(error))

@@ -23,6 +23,8 @@ EVACUATION_ACTION = "linstor.csi.linbit.com/evacuation-action"
 
 
 class _Row(BaseModel):
+    """An object in a response of LINSTOR's REST API."""
+
     model_config = ConfigDict(frozen=True, strict=True, hide_input_in_errors=True)
 
 
@@ -49,6 +51,8 @@ class _Report(_Row):
 
 
 class PoolRow(_Row):
+    """A storage pool on one node. Its capacities are in KiB."""
+
     storage_pool_name: Name
     node_name: Name
     provider_kind: str
@@ -58,6 +62,8 @@ class PoolRow(_Row):
 
 
 class GroupRow(_Row):
+    """A resource group, which sets how many replicas its volumes get, and in which storage pools."""
+
     name: Name
     props: Properties = Properties()
     place_count: int | None = Field(None, validation_alias=AliasPath("select_filter", "place_count"))
@@ -65,6 +71,8 @@ class GroupRow(_Row):
 
 
 class DefinitionRow(_Row):
+    """A resource definition, which is LINSTOR's term for a volume."""
+
     name: Name
     resource_group_name: Name
     flags: list[str] = []
@@ -85,6 +93,8 @@ class _Connection(_Row):
 
 
 class ResourceRow(_Row):
+    """A resource, which is LINSTOR's term for the replica of a volume on one node."""
+
     name: Name
     node_name: Name
     flags: list[str] = []
@@ -144,11 +154,11 @@ def listing(client: Client, namespace: str) -> Listing:
     )
 
 
-def get(client: Client, namespace: str, path: str, shape: TypeAdapter[T]) -> T:
+def get(client: Client, namespace: str, path: str, schema: TypeAdapter[T]) -> T:
     """Return the parsed response to a GET of `/v1/PATH`. Raises KubeError."""
     path = f"/v1/{path}"
     try:
-        return shape.validate_json(fetch(client, namespace, path))
+        return schema.validate_json(fetch(client, namespace, path))
     except ValidationError:
         raise Malformed(describe(namespace, path), "the response does not match version 1 of LINSTOR's API") from None
 
@@ -158,17 +168,18 @@ def fetch(client: Client, namespace: str, path: str) -> bytes:
     try:
         return client.raw(f"/api/v1/namespaces/{namespace}/services/{LINSTOR_SERVICE}/proxy{path}")
     except KubeError as error:
-        raise _without_the_response(error, describe(namespace, path), namespace) from None
+        raise _redact_error(error, describe(namespace, path), namespace) from None
 
 
 def describe(namespace: str, path: str) -> str:
     return f"GET {path} of Service {namespace}/{LINSTOR_SERVICE}"
 
 
-def _without_the_response(error: KubeError, request: str, namespace: str) -> KubeError:
+def _redact_error(error: KubeError, request: str, namespace: str) -> KubeError:
     """Return an error that keeps the HTTP status of `error`, but not the response's text, which may hold secrets."""
     if isinstance(error, TooLarge):
         return TooLarge(f"{request}: the response is too large; see docs/storage.md#linstor")
+
     match = re.search(r": HTTP (\d{3}):", str(error))
     status = match[1] if match else ""
     if status == "403":
@@ -176,6 +187,7 @@ def _without_the_response(error: KubeError, request: str, namespace: str) -> Kub
     if status == "401" or status.startswith("3"):
         unsupported = "a token, REST/disable-http-metrics, or TLS without Piraeus's apiTLS is not supported"
         return Unreachable(f"{request}: HTTP {status}: {unsupported}; see docs/storage.md#linstor")
+
     cause = f"HTTP {status}" if status else "no response"
     command = f"kubectl -n {namespace} get services,pods -l app.kubernetes.io/component=linstor-controller"
     return Unreachable(f"{request}: {cause}; in the workload cluster, run: {command}")

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from guards.checks.linstor.controller import Properties
-from guards.kube.access import Kind
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import items, required, strings, text
 from guards.kube.ports import Object
@@ -17,7 +17,7 @@ from guards.kube.ports import Object
 DRIVER = "linstor.csi.linbit.com"
 _STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 _CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
-_COUNT = re.compile(r"[1-9][0-9]?")
+_VALID_COUNT = re.compile(r"[1-9][0-9]?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,22 +33,27 @@ class StorageClass:
 
 def storage_classes(client: Client) -> dict[str, StorageClass]:
     """Return the StorageClasses by name. Raises KubeError."""
-    return dict(client.list(_STORAGE_CLASS, "", "", _storage_class))
+    return dict(client.list(_STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, _parse_storage_class))
 
 
 def controller_properties(client: Client) -> Properties:
     """Return the properties that the LinstorCluster sets on the controller. Raises KubeError."""
     properties = {}
-    for rows in client.list(_CLUSTER, "", "", lambda cluster: list(items(cluster, "spec", "properties"))):
+    property_lists = client.list(
+        _CLUSTER, CLUSTER_WIDE, ANY_LABELS, lambda cluster: list(items(cluster, "spec", "properties"))
+    )
+    for rows in property_lists:
         for row in rows:
             properties[text(row, "name")] = text(row, "value")
     return Properties.model_validate(properties)
 
 
-def _storage_class(item: Object) -> tuple[str, StorageClass]:
+def _parse_storage_class(item: Object) -> tuple[str, StorageClass]:
+    """Return the name of a StorageClass, and its parameters as LINSTOR's CSI driver would interpret them."""
     name = required(item, "metadata", "name")
     if text(item, "provisioner") != DRIVER:
         return name, StorageClass()
+
     parameters = {}
     properties = {}
     counts = set()
@@ -60,6 +65,7 @@ def _storage_class(item: Object) -> tuple[str, StorageClass]:
         parameters[parameter] = value
         if parameter in ("placementcount", "autoplace"):
             counts.add(value or "1")
+
     return name, StorageClass(
         count=_replica_count(counts, parameters),
         uses_drbd="drbd" in parameters.get("layerlist", "drbd").lower().split(),
@@ -77,7 +83,8 @@ def _replica_count(counts: set[str], parameters: Mapping[str, str]) -> int | Non
         return None
     if not counts:  # the driver's default is one, but a named group may have been given its count by hand
         return None if "resourcegroup" in parameters else 1
-    count, *others = counts
-    if others or not _COUNT.fullmatch(count):  # if the synonyms disagree, the driver may use either
+
+    count, *other_counts = counts
+    if other_counts or not _VALID_COUNT.fullmatch(count):  # if the synonyms disagree, the driver may use either
         return None
     return int(count)

@@ -14,16 +14,20 @@ def evaluate(state: State, may_be_missing: str = "") -> Outcome:
     `may_be_missing` has comma-separated name patterns. A volume that matches one is ignored if it has no replica at
     all.
     """
+    patterns = may_be_missing.split(",")
     volumes = []
     for volume in state.volumes:
-        if volume.replicas or not any(fnmatchcase(volume.name, pattern) for pattern in may_be_missing.split(",")):
+        is_ignored = not volume.replicas and any(fnmatchcase(volume.name, pattern) for pattern in patterns)
+        if not is_ignored:
             volumes.append(volume)
+
     problems = [problem for problem in map(volume_problem, volumes) if problem]
-    problems += [problem for problem in map(_node_problem, state.nodes.values()) if problem]
+    problems += [problem for problem in map(_describe_node_fault, state.nodes.values()) if problem]
     if not problems:
         return Outcome(Result.PASSING, f"all {len(volumes)} LINSTOR volumes have their copies")
-    more = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
-    return Outcome(Result.FAILING, "; ".join(problems[:SHOWN]) + more)
+
+    suffix = f"; and {len(problems) - SHOWN} more" if problems[SHOWN:] else ""
+    return Outcome(Result.FAILING, "; ".join(problems[:SHOWN]) + suffix)
 
 
 def shortage(volume: Volume) -> str:
@@ -38,17 +42,19 @@ def shortage(volume: Volume) -> str:
 
 def volume_problem(volume: Volume) -> str:
     """Describe a volume's first problem: a faulty replica, too few copies or a lost connection. Empty if none."""
-    running = [replica for replica in volume.replicas if replica.active]
-    for replica in running:
+    active_replicas = [replica for replica in volume.replicas if replica.active]
+    for replica in active_replicas:
         if fault := volume.fault(replica):
             problem = shortage(volume) or f"{volume} has a faulty replica"
             return f"{problem} (on {replica.node.name}, {fault})"
+
     if missing := shortage(volume):
         return missing
     if not volume.replicated:
         return ""
-    # The peers come from the replicas, because LINSTOR omits a connection of which it has had no event.
-    for replica, peer in combinations(running, 2):
+
+    # Every pair is tested, because LINSTOR omits a connection until DRBD has reported an event for it.
+    for replica, peer in combinations(active_replicas, 2):
         if not replica.has_disk and not peer.has_disk:  # DRBD never connects two diskless replicas
             continue
         if not replica.is_connected_to(peer):
@@ -56,7 +62,8 @@ def volume_problem(volume: Volume) -> str:
     return ""
 
 
-def _node_problem(node: Node) -> str:
+def _describe_node_fault(node: Node) -> str:
+    """Describe why a node with storage pools cannot serve them, or return "" if it can."""
     # With `deletionPolicy: Retain`, a LINSTOR node outlives its Kubernetes Node. That is harmless unless it still
     # has replicas, which `volume_problem` reports.
     if not node.pools or not node.in_kubernetes:

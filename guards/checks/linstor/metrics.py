@@ -18,12 +18,12 @@ from guards.checks.linstor.declared import StorageClass
 from guards.kube.api.client import Client
 from guards.kube.errors import Malformed
 
-_PATH = "/metrics?error_reports=false"
+_METRICS_PATH = "/metrics?error_reports=false"
 """Counting the error reports would wait up to ten seconds for a satellite."""
 _SAMPLE = re.compile(r"(\w+)(?:\{(.*)\})? (\S+)")
 """A line of Prometheus's text format, such as `linstor_node_state{node="w-1"} 2.0`."""
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
-_ONLINE = 2
+_NODE_STATE_ONLINE = 2
 _DISKLESS_BY_DESIGN = 4
 _DISK_STATES: Mapping[float, str] = {1: "UpToDate", 4: "Diskless", 5: "Inconsistent", 90: "Diskless"}
 """DRBD's disk state for each value of `linstor_volume_state`.
@@ -41,18 +41,19 @@ def listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> L
     `class_names` has the StorageClass of each resource that has a PersistentVolume.
     """
     classes = declared.storage_classes(client)
-    class_of: dict[str, StorageClass] = defaultdict(StorageClass)
+    class_by_resource: dict[str, StorageClass] = defaultdict(StorageClass)
     for resource, name in class_names.items():
-        class_of[resource] = classes.get(name, StorageClass())
+        class_by_resource[resource] = classes.get(name, StorageClass())
     defaults = declared.controller_properties(client)
-    body = controller.fetch(client, namespace, _PATH)
+
+    body = controller.fetch(client, namespace, _METRICS_PATH)
     try:
-        samples = _parse(body.decode())
-        pools = _pools(samples)
-        resources = _resources(samples, pools, class_of)
-        groups = _groups(samples, resources, class_of)
+        samples = _parse_samples(body.decode())
+        pools = _build_pool_rows(samples)
+        resources = _build_resource_rows(samples, pools, class_by_resource)
+        groups = _build_group_rows(samples, resources, class_by_resource)
         return Listing(
-            nodes=_nodes(samples),
+            nodes=_build_node_rows(samples),
             pools=pools,
             resources=resources,
             definitions=[DefinitionRow(name=name, resource_group_name=group.name) for name, group in groups.items()],
@@ -60,11 +61,11 @@ def listing(client: Client, namespace: str, class_names: Mapping[str, str]) -> L
             defaults=defaults,
         )
     except (KeyError, ValueError):  # the error would quote the response
-        request = controller.describe(namespace, _PATH)
+        request = controller.describe(namespace, _METRICS_PATH)
         raise Malformed(request, "the response does not match LINSTOR's metrics") from None
 
 
-def _parse(body: str) -> _Samples:
+def _parse_samples(body: str) -> _Samples:
     samples: _Samples = defaultdict(list)
     for line in body.splitlines():
         if not line.startswith("linstor_"):  # a comment, or a metric of the JVM
@@ -85,21 +86,23 @@ def _values_by_labels(samples: _Samples, metric: str, *keys: str) -> dict[tuple[
     return values
 
 
-def _kib(size: float | None) -> int | None:
+def _bytes_to_kib(size: float | None) -> int | None:
     return int(size) // 1024 if size is not None and math.isfinite(size) else None  # an unknown size is NaN
 
 
-def _nodes(samples: _Samples) -> list[NodeRow]:
+def _build_node_rows(samples: _Samples) -> list[NodeRow]:
     rows = []
     for (name,), state in _values_by_labels(samples, "linstor_node_state", "node").items():
-        rows.append(NodeRow.model_validate({"name": name, "connection_status": "ONLINE" if state == _ONLINE else ""}))
+        status = "ONLINE" if state == _NODE_STATE_ONLINE else ""
+        rows.append(NodeRow.model_validate({"name": name, "connection_status": status}))
     return rows
 
 
-def _pools(samples: _Samples) -> list[PoolRow]:
+def _build_pool_rows(samples: _Samples) -> list[PoolRow]:
     keys = "node", "storage_pool", "driver"
     free = _values_by_labels(samples, "linstor_storage_pool_capacity_free_bytes", *keys)
     errors = _values_by_labels(samples, "linstor_storage_pool_error_count", *keys)
+
     rows = []
     for key, total in _values_by_labels(samples, "linstor_storage_pool_capacity_total_bytes", *keys).items():
         node, name, driver = key
@@ -107,57 +110,63 @@ def _pools(samples: _Samples) -> list[PoolRow]:
             storage_pool_name=name,
             node_name=node,
             provider_kind=driver,
-            total_capacity=None if errors.get(key) else _kib(total),  # a pool without capacity is not usable
-            free_capacity=_kib(free.get(key)),
+            total_capacity=None if errors.get(key) else _bytes_to_kib(total),  # a pool without capacity is not usable
+            free_capacity=_bytes_to_kib(free.get(key)),
         )
         rows.append(row)
     return rows
 
 
-def _resources(samples: _Samples, pools: list[PoolRow], class_of: Mapping[str, StorageClass]) -> list[ResourceRow]:
+def _build_resource_rows(
+    samples: _Samples, pools: list[PoolRow], class_by_resource: Mapping[str, StorageClass]
+) -> list[ResourceRow]:
+    """Return a row for each replica, by grouping the volume samples by resource and node."""
     keys = "resource", "node", "volume", "storage_pool"
     allocated = _values_by_labels(samples, "linstor_volume_allocated_size_bytes", *keys)
     diskless_pools = {(pool.node_name, pool.storage_pool_name) for pool in pools if pool.provider_kind == "DISKLESS"}
-    volumes_of = defaultdict(list)
-    with_disk = set()
+
+    volumes_by_replica = defaultdict(list)
+    replicas_with_disk = set()
     for key, state in _values_by_labels(samples, "linstor_volume_state", *keys).items():
         resource, node, number, pool = key
         volume = {
             "volume_number": int(number),
             "storage_pool_name": pool,
-            "allocated_size_kib": _kib(allocated.get(key)),
+            "allocated_size_kib": _bytes_to_kib(allocated.get(key)),
             "state": {"disk_state": _DISK_STATES.get(state)},
         }
-        volumes_of[resource, node].append(volume)
+        volumes_by_replica[resource, node].append(volume)
+
         # A node that is offline reports no state, so only the pool shows that it has a client or a tie-breaker.
         if state != _DISKLESS_BY_DESIGN and (node, pool) not in diskless_pools:
-            with_disk.add((resource, node))
+            replicas_with_disk.add((resource, node))
 
     rows = []
-    for (resource, node), volumes in volumes_of.items():
+    for (resource, node), volumes in volumes_by_replica.items():
         row = {
             "name": resource,
             "node_name": node,
-            "flags": [] if (resource, node) in with_disk else ["DISKLESS"],
+            "flags": [] if (resource, node) in replicas_with_disk else ["DISKLESS"],
             "volumes": volumes,
-            "layer_object": {"type": "DRBD" if class_of[resource].uses_drbd else "STORAGE"},
+            "layer_object": {"type": "DRBD" if class_by_resource[resource].uses_drbd else "STORAGE"},
         }
         rows.append(ResourceRow.model_validate(row))
     return rows
 
 
-def _groups(
-    samples: _Samples, resources: list[ResourceRow], class_of: Mapping[str, StorageClass]
+def _build_group_rows(
+    samples: _Samples, resources: list[ResourceRow], class_by_resource: Mapping[str, StorageClass]
 ) -> dict[str, GroupRow]:
     """Return the group of each resource, with the settings of its StorageClass."""
-    names = {}
+    group_names = {}
     for labels, _ in samples["linstor_resource_definition_resource_count"]:
-        names[labels["name"]] = labels["resource_group"]
+        group_names[labels["name"]] = labels["resource_group"]
+
     groups = {}
     for resource in resources:
-        storage_class = class_of[resource.name]
+        storage_class = class_by_resource[resource.name]
         row = {
-            "name": names.get(resource.name, "GROUP"),  # only the commands in messages need it
+            "name": group_names.get(resource.name, "GROUP"),  # only the commands in messages need it
             "props": storage_class.properties,
             "select_filter": {"place_count": storage_class.count, "storage_pool_list": list(storage_class.pools)},
         }

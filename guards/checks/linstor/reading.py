@@ -14,7 +14,7 @@ from guards.checks.linstor import controller, metrics
 from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, Properties, ResourceRow
 from guards.checks.linstor.declared import DRIVER
 from guards.checks.linstor.state import Node, Pool, Replica, Satellite, State, Volume
-from guards.kube.access import Kind
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotServed, Unreachable
 from guards.kube.fields import annotation, at, instant, is_deleting, items, required, text, texts
@@ -24,13 +24,13 @@ SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
 _NODE = Kind("Node", "", "nodes", ("v1",))
 _PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 
-_ERROR = 0xC000_0000_0000_0000
+_ERROR_BITS = 0xC000_0000_0000_0000
 """The bits of `ret_code` that an error sets. A warning sets only the first."""
-_DEFAULT_PERIOD = 3600
+_DEFAULT_PERIOD_SECONDS = 3600
 """The default of both periods of balancing, in seconds."""
-_NOT_RUNNING = frozenset({"DELETE", "DRBD_DELETE", "INACTIVE", "INACTIVATING", "EVICTED"})
-_LOSING_ITS_DISK = frozenset({"EVACUATE", "DISK_REMOVE_REQUESTED", "DISK_REMOVING"})
-_WITHOUT_DISK = frozenset({"DISKLESS", "DRBD_DISKLESS", "TIE_BREAKER"})
+_INACTIVE_FLAGS = frozenset({"DELETE", "DRBD_DELETE", "INACTIVE", "INACTIVATING", "EVICTED"})
+_DISK_REMOVAL_FLAGS = frozenset({"EVACUATE", "DISK_REMOVE_REQUESTED", "DISK_REMOVING"})
+_DISKLESS_FLAGS = frozenset({"DISKLESS", "DRBD_DISKLESS", "TIE_BREAKER"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,42 +51,58 @@ class _KubernetesNode:
 def read_state(client: Client, namespace: str) -> State:
     """Join LINSTOR's objects with the Nodes, satellites and PersistentVolumes of Kubernetes. Raises KubeError."""
     # Each object is read before those that it refers to, so that a new volume is either absent or complete.
-    persistent = [volume for volume in client.list(_PERSISTENT_VOLUME, "", "", _persistent_volume) if volume]
-    satellites = dict(client.list(SATELLITE, "", "", _satellite))
+    parsed_volumes = client.list(_PERSISTENT_VOLUME, CLUSTER_WIDE, ANY_LABELS, _parse_persistent_volume)
+    persistent_volumes = [volume for volume in parsed_volumes if volume]
+    satellites = dict(client.list(SATELLITE, CLUSTER_WIDE, ANY_LABELS, _parse_satellite))
+
     from_metrics = any(satellite.api_tls for satellite in satellites.values())
     if from_metrics:
-        listing = metrics.listing(client, namespace, {user.resource: user.storage_class for user in persistent})
+        class_names = {user.resource: user.storage_class for user in persistent_volumes}
+        listing = metrics.listing(client, namespace, class_names)
     else:
         listing = controller.listing(client, namespace)
     if not listing.nodes:  # LINSTOR answers a request that it denies with an empty list
         raise Unreachable(f"LINSTOR in {namespace} lists no node: it is not set up, or denies access")
-    kubernetes_nodes = dict(client.list(_NODE, "", "", _kubernetes_node))
+
+    kubernetes_nodes = dict(client.list(_NODE, CLUSTER_WIDE, ANY_LABELS, _parse_kubernetes_node))
     nodes = {}
     for row in listing.nodes:
-        nodes[row.name] = _node(row, listing.pools, satellites.get(row.name), kubernetes_nodes.get(row.name))
-    volumes = _volumes(listing, nodes, persistent)
+        nodes[row.name] = _build_node(row, listing.pools, satellites.get(row.name), kubernetes_nodes.get(row.name))
+
+    volumes = _build_volumes(listing, nodes, persistent_volumes)
     if from_metrics:
         volumes = [_fill_gaps_of_metrics(volume, listing) for volume in volumes]
+
     delay = _period_seconds(listing.defaults.balancing_interval) + _period_seconds(listing.defaults.balancing_grace)
-    return State(namespace, nodes, tuple(volumes), delay, from_metrics)
+    return State(
+        namespace=namespace, nodes=nodes, volumes=tuple(volumes), balancing_delay=delay, from_metrics=from_metrics
+    )
 
 
-def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_PersistentVolume]) -> list[Volume]:
-    rows_of: dict[str, list[ResourceRow]] = defaultdict(list)
-    defined = {definition.name for definition in listing.definitions}
+def _build_volumes(
+    listing: Listing, nodes: Mapping[str, Node], persistent_volumes: list[_PersistentVolume]
+) -> list[Volume]:
+    """Return all volumes, including PersistentVolumes that LINSTOR does not list.
+
+    Raise Unreachable if LINSTOR's lists disagree, because an object was deleted between two requests.
+    """
+    rows_by_resource: dict[str, list[ResourceRow]] = defaultdict(list)
+    defined_names = {definition.name for definition in listing.definitions}
     for row in listing.resources:
-        if row.name not in defined or row.node_name not in nodes:
-            raise _inconsistency(f"resource {row.name} on {row.node_name}")
-        rows_of[row.name].append(row)
+        if row.name not in defined_names or row.node_name not in nodes:
+            raise _inconsistency_error(f"resource {row.name} on {row.node_name}")
+        rows_by_resource[row.name].append(row)
+
     # DRBD knows a peer by its host name, which need not be the name of its node.
-    by_host_name = {(row.uname or row.name).lower(): row.name for row in listing.nodes}
+    node_by_host = {(row.uname or row.name).lower(): row.name for row in listing.nodes}
 
     users: dict[str, list[_PersistentVolume]] = defaultdict(list)
-    for user in persistent:
+    for user in persistent_volumes:
         users[user.resource].append(user)
+
     volumes = []
     for definition in listing.definitions:
-        rows = rows_of[definition.name]
+        rows = rows_by_resource[definition.name]
         # LINSTOR cannot finish deleting a volume while one of its nodes is dead. Such a volume is left out, or it
         # would hold the repair of that node.
         if "DELETE" in definition.flags:
@@ -94,12 +110,15 @@ def _volumes(listing: Listing, nodes: Mapping[str, Node], persistent: list[_Pers
             continue
         if not rows:  # it stays for its snapshots; if a PersistentVolume needs it, it is added below
             continue
+
         group = listing.group_of[definition.name]
         if group is None:
-            raise _inconsistency(f"resource {definition.name}")
-        replicas = tuple(_replica(row, rows, nodes[row.node_name], by_host_name) for row in rows)
-        volumes.append(_volume(definition, group, listing.defaults, users.pop(definition.name, []), replicas))
-    volumes += [_without_replicas(user) for user, *_ in users.values()]
+            raise _inconsistency_error(f"resource {definition.name}")
+        replicas = tuple(_build_replica(row, rows, nodes[row.node_name], node_by_host) for row in rows)
+        volume_users = users.pop(definition.name, [])
+        volumes.append(_build_volume(definition, group, listing.defaults, volume_users, replicas))
+
+    volumes += [_build_missing_volume(user) for user, *_ in users.values()]
     return sorted(volumes, key=lambda volume: volume.name)
 
 
@@ -115,11 +134,11 @@ def _fill_gaps_of_metrics(volume: Volume, listing: Listing) -> Volume:
     return replace(volume, replicas=replicas, count_unknown=volume.replicated and not has_count)
 
 
-def _inconsistency(subject: str) -> Unreachable:
+def _inconsistency_error(subject: str) -> Unreachable:
     return Unreachable(f"LINSTOR's lists disagree about {subject}, as they do while it is being deleted")
 
 
-def _persistent_volume(item: Object) -> _PersistentVolume | None:
+def _parse_persistent_volume(item: Object) -> _PersistentVolume | None:
     """Return a PersistentVolume of LINSTOR in any phase, because a Released one still has its data."""
     if text(item, "spec", "csi", "driver") != DRIVER:
         return None
@@ -132,13 +151,14 @@ def _persistent_volume(item: Object) -> _PersistentVolume | None:
     )
 
 
-def _satellite(item: Object) -> tuple[str, Satellite]:
+def _parse_satellite(item: Object) -> tuple[str, Satellite]:
     name = required(item, "metadata", "name")
     if at(item, "spec", "clusterRef", "externalController"):
         raise NotServed(
             f"LinstorSatellite {name} uses an external controller, which the entry does not support; "
             "see docs/storage.md#linstor"
         )
+
     pools = items(item, "spec", "storagePools")
     return name, Satellite(
         api_tls=bool(text(item, "spec", "clusterRef", "clientSecretName")),
@@ -148,7 +168,7 @@ def _satellite(item: Object) -> tuple[str, Satellite]:
     )
 
 
-def _kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
+def _parse_kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
     ready = False
     down_since = None
     for condition in items(item, "status", "conditions"):
@@ -162,13 +182,15 @@ def _kubernetes_node(item: Object) -> tuple[str, _KubernetesNode]:
     return required(item, "metadata", "name"), _KubernetesNode(ready, down_since, created_at)
 
 
-def _node(row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, kubernetes: _KubernetesNode | None) -> Node:
+def _build_node(
+    row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, kubernetes: _KubernetesNode | None
+) -> Node:
     with_disks = [pool for pool in pools if pool.node_name == row.name and pool.provider_kind != "DISKLESS"]
     return Node(
         name=row.name,
         online=row.connection_status == "ONLINE" and {"DELETE", "EVICTED"}.isdisjoint(row.flags),
         takes_replicas="EVACUATE" not in row.flags and row.autoplace_target.lower() != "false",
-        pools={pool.storage_pool_name: _pool(pool) for pool in with_disks},
+        pools={pool.storage_pool_name: _build_pool(pool) for pool in with_disks},
         satellite=satellite,
         in_kubernetes=kubernetes is not None,
         ready=kubernetes is not None and kubernetes.ready,
@@ -177,51 +199,58 @@ def _node(row: NodeRow, pools: list[PoolRow], satellite: Satellite | None, kuber
     )
 
 
-def _pool(row: PoolRow) -> Pool:
-    failed = any(report.ret_code & _ERROR == _ERROR for report in row.reports)
+def _build_pool(row: PoolRow) -> Pool:
+    failed = any(report.ret_code & _ERROR_BITS == _ERROR_BITS for report in row.reports)
     # Listing clears the errors of a thick pool, so a missing volume group may show only as a lack of capacity.
     usable = not failed and (row.total_capacity or 0) > 0
     return Pool(name=row.storage_pool_name, provider=row.provider_kind, usable=usable, free_kib=row.free_capacity or 0)
 
 
-def _replica(row: ResourceRow, siblings: list[ResourceRow], node: Node, by_host_name: Mapping[str, str]) -> Replica:
+def _build_replica(
+    row: ResourceRow, siblings: list[ResourceRow], node: Node, node_by_host: Mapping[str, str]
+) -> Replica:
+    """Return the replica in `row`. `siblings` has the rows of all replicas of the same volume."""
     # A volume that only other replicas list has an unknown state here.
     states: dict[int, str] = {}
     for sibling in siblings:
         states |= {volume.volume_number: "" for volume in sibling.volumes}
     states |= {volume.volume_number: volume.disk_state or "" for volume in row.volumes}
+
     connections = row.connections or {}
     connected = [host.lower() for host, connection in connections.items() if connection.connected]
     refused = [host.lower() for host, connection in connections.items() if connection.message == "StandAlone"]
-    created = max(row.create_timestamp or 0, 0) // 1000
+    created_seconds = max(row.create_timestamp or 0, 0) // 1000
+
     return Replica(
         node=node,
         uses_drbd=row.top_layer == "DRBD",
-        has_disk=_WITHOUT_DISK.isdisjoint(row.flags),
-        active=_NOT_RUNNING.isdisjoint(row.flags),
-        leaving=not _LOSING_ITS_DISK.isdisjoint(row.flags),
+        has_disk=_DISKLESS_FLAGS.isdisjoint(row.flags),
+        active=_INACTIVE_FLAGS.isdisjoint(row.flags),
+        leaving=not _DISK_REMOVAL_FLAGS.isdisjoint(row.flags),
         temporary="AUTO_DISKFUL" in row.flags,
         disk_states=frozenset(states.values()),
         pools=frozenset(volume.storage_pool_name for volume in row.volumes),
         allocated_kib=sum(volume.allocated_size_kib or 0 for volume in row.volumes),
-        peers=frozenset(by_host_name[host] for host in connected if host in by_host_name),
-        refused_peers=frozenset(by_host_name[host] for host in refused if host in by_host_name),
+        peers=frozenset(node_by_host[host] for host in connected if host in node_by_host),
+        refused_peers=frozenset(node_by_host[host] for host in refused if host in node_by_host),
         # Until a replica is complete, its timestamp is a placeholder of one second.
-        created_at=datetime.fromtimestamp(created, UTC) if created > 1 else None,
+        created_at=datetime.fromtimestamp(created_seconds, UTC) if created_seconds > 1 else None,
     )
 
 
-def _volume(
+def _build_volume(
     definition: DefinitionRow,
     group: GroupRow,
     defaults: Properties,
     users: list[_PersistentVolume],
     replicas: tuple[Replica, ...],
 ) -> Volume:
+    """Return a volume with its effective settings: the definition overrides the group, which overrides `defaults`."""
     replicated = all(replica.uses_drbd for replica in replicas)
     levels = (definition.props, group.props, defaults)
     inherited_action = _most_specific(*(level.evacuation_action for level in levels))
     actions = [_most_specific(user.evacuation_action, inherited_action) for user in users]
+
     return Volume(
         resource=definition.name,
         claim=users[0].claim if users else "",
@@ -236,7 +265,7 @@ def _volume(
     )
 
 
-def _without_replicas(user: _PersistentVolume) -> Volume:
+def _build_missing_volume(user: _PersistentVolume) -> Volume:
     """Return a volume that Kubernetes has, and of which LINSTOR reports nothing."""
     return Volume(
         resource=user.resource,
@@ -258,4 +287,4 @@ def _most_specific(*values: str | None) -> str:
 
 
 def _period_seconds(value: str | None) -> int:
-    return int(value) if value and value.isdecimal() else _DEFAULT_PERIOD
+    return int(value) if value and value.isdecimal() else _DEFAULT_PERIOD_SECONDS

@@ -52,11 +52,13 @@ class Node:
 
     name: str
     online: bool
+    """Whether LINSTOR's controller is connected to the node's satellite."""
     takes_replicas: bool
     pools: Mapping[str, Pool]
     satellite: Satellite | None
     in_kubernetes: bool
     ready: bool
+    """Whether the Kubernetes Node is Ready."""
     down_since: datetime | None
     """When the Kubernetes Node ceased to be Ready, if that is known."""
     registered_at: datetime | None
@@ -115,7 +117,9 @@ class Volume:
     balanced: bool
     """Whether LINSTOR replaces a replica that it has lost."""
     forces_sync: bool
+    """Whether a new replica copies every block, even in a thin pool (`ForceInitialSync`)."""
     deleted_by_evacuation: bool
+    """Whether Piraeus deletes the volume instead of moving it when it evacuates a Node."""
     count_unknown: bool = False
     """Whether nothing tells how many replicas it should have. `wanted` is then 1."""
 
@@ -126,6 +130,7 @@ class Volume:
 
     @property
     def disks(self) -> list[Replica]:
+        """The replicas that have a disk, whatever its state."""
         return [replica for replica in self.replicas if replica.has_disk]
 
     @property
@@ -140,6 +145,7 @@ class Volume:
             return "its Node no longer exists"
         if not node.is_live:
             return "its Node is not Ready" if node.online else "its satellite is offline"
+
         if not replica.has_disk:
             return ""
         for name in replica.pools:
@@ -155,6 +161,8 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class State:
+    """LINSTOR's nodes and volumes, as read at one moment."""
+
     namespace: str
     nodes: Mapping[str, Node]
     volumes: tuple[Volume, ...]

@@ -5,16 +5,16 @@ from dataclasses import dataclass
 
 from guards.judge.flags.table import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER
 from guards.judge.successor import Part, Successor
-from guards.judge.talos.merging import MAIN
+from guards.judge.talos.merging import MAIN, UNNAMED
 from guards.judge.talos.rendering import Rendering, rendered
 from guards.judge.talos_images import images_by_component, tag_of
 from guards.judge.versions import FIRST_KUBERNETES
 from guards.shared.located import Node
 from guards.talos.versions import Minor, minor
 
-_CONTROL_PLANE = {API_SERVER: "apiServer", CONTROLLER_MANAGER: "controllerManager", SCHEDULER: "scheduler"}
+_CONTROL_PLANE_KEYS = {API_SERVER: "apiServer", CONTROLLER_MANAGER: "controllerManager", SCHEDULER: "scheduler"}
 """The key of each component in kubeadm's clusterConfiguration, and in the `cluster` section of Talos."""
-_DOCUMENTS = {
+_DOCUMENT_KINDS = {
     API_SERVER: "KubeAPIServerConfig",
     CONTROLLER_MANAGER: "KubeControllerManagerConfig",
     SCHEDULER: "KubeSchedulerConfig",
@@ -31,18 +31,21 @@ class Setting:
     value: Node
     of: Part
     field: str
-    """Where it is set in `of`, for messages."""
+    """The path of the setting in its object, for messages."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Component:
+    """A Kubernetes program on the new machine, such as the kubelet, with the settings that it is given."""
+
     name: str
     version: Minor
     flags: tuple[Setting, ...]
-    """In the order of the command line, and with `-` for `_`, which the components take for the same."""
+    """The flags in command-line order. Each `_` in a name is replaced by `-`, as the components do."""
     file_gates: tuple[Setting, ...] = ()
+    """The feature gates in the kubelet's configuration file."""
     certain: bool = True
-    """False if the version or the settings may be others."""
+    """False if the image's tag shows no Kubernetes version, so that the pool's version is assumed."""
 
 
 def components(successor: Successor) -> list[Component]:
@@ -64,7 +67,7 @@ def _kubeadm_components(successor: Successor, config: Part, version: Minor) -> I
     flags = _kubeadm_flags(config, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
     yield Component(KUBELET, version, tuple(flags))
     if successor.is_control_plane:
-        for name, key in _CONTROL_PLANE.items():
+        for name, key in _CONTROL_PLANE_KEYS.items():
             flags = _kubeadm_flags(config, "clusterConfiguration", key, "extraArgs")
             yield Component(name, version, tuple(flags))
 
@@ -74,44 +77,57 @@ def _kubeadm_flags(config: Part, *path: str) -> Iterator[Setting]:
     field = ".".join(path)
     for name, value in config.spec.entries(*path).items():
         if value.value is not None:
-            yield Setting(_flag_name(name), value, config, field)
+            yield Setting(name=_normalize_flag_name(name), value=value, of=config, field=field)
     for entry in config.spec.items(*path):
         value = Node(entry.text("value"), entry.place)
-        yield Setting(_flag_name(entry.text("name")), value, config, field)
+        yield Setting(name=_normalize_flag_name(entry.text("name")), value=value, of=config, field=field)
 
 
 def _talos_components(successor: Successor, version: Minor) -> Iterator[Component]:
     yield _talos_component(successor, KUBELET, ("machine", "kubelet"), version)
     if successor.is_control_plane:
-        for name, key in _CONTROL_PLANE.items():
+        for name, key in _CONTROL_PLANE_KEYS.items():
             if not _is_disabled(rendered(successor), name):
                 yield _talos_component(successor, name, ("cluster", key), version)
 
 
 def _talos_component(successor: Successor, name: str, section: tuple[str, str], pool_version: Minor) -> Component:
+    """Collect a component's settings from its `section` of the main Talos document, and from its own document."""
     rendering = rendered(successor)
     main_kind, _ = MAIN
     flags = list(_talos_settings(rendering, main_kind, *section, "extraArgs"))
-    flags += _talos_settings(rendering, _DOCUMENTS[name], "extraArgs")
+    flags += _talos_settings(rendering, _DOCUMENT_KINDS[name], "extraArgs")
+
     gates: list[Setting] = []
     if name == KUBELET:
         gates += _talos_settings(rendering, main_kind, *section, "extraConfig", "featureGates")
-        gates += _talos_settings(rendering, _DOCUMENTS[name], "config", "featureGates")
+        gates += _talos_settings(rendering, _DOCUMENT_KINDS[name], "config", "featureGates")
+
     version = _image_version(successor, name)  # the image decides what runs, and a patch may pin it
-    return Component(name, version or pool_version, tuple(flags), tuple(gates), certain=version is not None)
+    return Component(
+        name=name,
+        version=version or pool_version,
+        flags=tuple(flags),
+        file_gates=tuple(gates),
+        certain=version is not None,
+    )
 
 
 def _talos_settings(rendering: Rendering, kind: str, *path: str) -> Iterator[Setting]:
-    document = rendering.documents.get((kind, ""))
+    """Yield the settings that patches have put at `path` in the Talos document of this kind."""
+    document = rendering.documents.get((kind, UNNAMED))
     if document is None:
         return
+
     field = ".".join((kind, *path) if kind else path)
     for name, node in document.entries(*path).items():
         values = node.items() if isinstance(node.value, list) else [node]  # a list repeats the flag
         for value in values:
             patch = rendering.author(value)
             if patch and value.value is not None:
-                yield Setting(_flag_name(name), value, patch.of, f"{field} of {patch.name}")
+                yield Setting(
+                    name=_normalize_flag_name(name), value=value, of=patch.of, field=f"{field} of {patch.name}"
+                )
 
 
 def _image_version(successor: Successor, name: str) -> Minor | None:
@@ -124,11 +140,11 @@ def _image_version(successor: Successor, name: str) -> Minor | None:
 
 
 def _is_disabled(rendering: Rendering, name: str) -> bool:
-    if rendering.main.text("machine", "controlPlane", _CONTROL_PLANE[name], "disabled") == "True":
+    if rendering.main.text("machine", "controlPlane", _CONTROL_PLANE_KEYS[name], "disabled") == "True":
         return True
-    document = rendering.documents.get((_DOCUMENTS[name], ""))
+    document = rendering.documents.get((_DOCUMENT_KINDS[name], UNNAMED))
     return document is not None and document.text("enabled") == "False"
 
 
-def _flag_name(name: object) -> str:
+def _normalize_flag_name(name: object) -> str:
     return str(name).replace("_", "-")

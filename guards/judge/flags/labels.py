@@ -2,9 +2,9 @@
 
 import re
 
-_RESERVED = re.compile(r"([-a-z0-9]+\.){0,8}(kubernetes|k8s)\.io/[-\w.]{0,63}")
+_RESERVED_LABEL = re.compile(r"([-a-z0-9]+\.){0,8}(kubernetes|k8s)\.io/[-\w.]{0,63}")
 _KUBELET_NAMESPACES = re.compile(r"(.*\.)?(kubelet|node)\.kubernetes\.io/.*")
-_ALLOWED = {
+_ALLOWED_LABELS = {
     "kubernetes.io/hostname",
     "kubernetes.io/os",
     "kubernetes.io/arch",
@@ -20,4 +20,6 @@ _ALLOWED = {
 
 def is_forbidden(label: str) -> bool:
     """Return whether this key is in a namespace of Kubernetes, and is not one that a kubelet may set itself."""
-    return bool(_RESERVED.fullmatch(label)) and not _KUBELET_NAMESPACES.fullmatch(label) and label not in _ALLOWED
+    if label in _ALLOWED_LABELS or _KUBELET_NAMESPACES.fullmatch(label):
+        return False
+    return bool(_RESERVED_LABEL.fullmatch(label))

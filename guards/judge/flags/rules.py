@@ -30,13 +30,13 @@ Fault = tuple[Setting, str]
 
 def removed_flag(successor: Successor) -> Iterator[Finding]:
     """Report each setting with which a component of the new machine would not start."""
-    configured = components(successor)
-    for component in configured:
+    configured_components = components(successor)
+    for component in configured_components:
         for check in (_removed_flags, _removed_plugins, _refused_gates, _reserved_labels):
             for setting, description in check(component):
-                yield _finding(component, setting, description)
+                yield _make_finding(component, setting, description)
 
-    newest = max((component.version for component in configured), default=table.NEWEST)
+    newest = max((component.version for component in configured_components), default=table.NEWEST)
     if newest > table.NEWEST:
         text = (
             f"which flags and feature gates Kubernetes {label(newest)} has removed; this release knows them up to "
@@ -45,7 +45,7 @@ def removed_flag(successor: Successor) -> Iterator[Finding]:
         yield Finding(Level.NOT_CHECKED, successor.pool, successor.version, text)
 
 
-def _finding(component: Component, setting: Setting, description: str) -> Finding:
+def _make_finding(component: Component, setting: Setting, description: str) -> Finding:
     level = Level.ERROR
     text = (
         f"{component.name} {label(component.version)} does not start with {description}; "
@@ -54,46 +54,49 @@ def _finding(component: Component, setting: Setting, description: str) -> Findin
     if not (component.certain and setting.of.certain):
         level = Level.WARNING
         text = f"if a new machine gets this version and this setting, {text}"
-    return Finding(level, setting.of, setting.value, text, f"{component.name}/{setting.name}")
+    return Finding(level, setting.of, setting.value, text, name=f"{component.name}/{setting.name}")
 
 
 def _removed_flags(component: Component) -> Iterator[Fault]:
     for flag in component.flags:
-        if _has_passed(table.REMOVED_FLAGS[component.name].get(flag.name), component.version):
+        if _is_in_effect(table.REMOVED_FLAGS[component.name].get(flag.name), component.version):
             yield flag, f"the removed flag {flag.name}"
 
 
 def _removed_plugins(component: Component) -> Iterator[Fault]:
     if component.name != table.API_SERVER:
         return
-    for flag, plugin in _entries(component, *_PLUGIN_LISTS):
-        if _has_passed(table.REMOVED_PLUGINS.get(plugin), component.version):
+    for flag, plugin in _split_flag_values(component, *_PLUGIN_LISTS):
+        if _is_in_effect(table.REMOVED_PLUGINS.get(plugin), component.version):
             yield replace(flag, name=plugin), f"the removed admission plugin {plugin} in {flag.name}"
 
 
 def _reserved_labels(component: Component) -> Iterator[Fault]:
     if component.name != table.KUBELET:
         return
-    for flag, entry in _entries(component, "node-labels"):
+    for flag, entry in _split_flag_values(component, "node-labels"):
         key = entry.partition("=")[0].strip()
         if is_forbidden(key):
             yield flag, f"the reserved label {key} in node-labels"
 
 
 def _refused_gates(component: Component) -> Iterator[Fault]:
-    emulated = _emulated_version(component)
+    """Yield the feature gates that were removed, or that are set against the value to which they are locked."""
+    emulated_version = _emulated_version(component)
     for name, (gate, value) in _effective_gates(component).items():
-        since, locked = table.LOCKED_GATES.get(name, (None, None))
-        if _has_passed(table.REMOVED_GATES.get(name), component.version):
+        locked_since, locked_value = table.LOCKED_GATES.get(name, (None, None))
+        contradicts_lock = value not in (None, locked_value)
+        if _is_in_effect(table.REMOVED_GATES.get(name), component.version):
             yield gate, f"the removed feature gate {name}"
-        elif emulated and _has_passed(since, emulated) and value not in (None, locked):
-            yield gate, f"{name}={str(value).lower()}, because that feature gate is locked to {str(locked).lower()}"
+        elif contradicts_lock and emulated_version and _is_in_effect(locked_since, emulated_version):
+            setting = f"{name}={str(value).lower()}"
+            yield gate, f"{setting}, because that feature gate is locked to {str(locked_value).lower()}"
 
 
 def _effective_gates(component: Component) -> dict[str, tuple[Setting, bool | None]]:
     """Return each feature gate with the value that counts: a flag overrides earlier flags and the kubelet's file."""
     gates = {gate.name: (gate, _BOOLEANS.get(gate.value.text())) for gate in component.file_gates}
-    for flag, entry in _entries(component, "feature-gates"):
+    for flag, entry in _split_flag_values(component, "feature-gates"):
         key, _, value = entry.partition("=")
         name = re.sub(r"^(kube)?\s*:", "", key).strip()  # `kube:Name` means the same as `Name`
         gates[name] = (replace(flag, name=name), _BOOLEANS.get(value.strip()))
@@ -103,7 +106,7 @@ def _effective_gates(component: Component) -> dict[str, tuple[Setting, bool | No
 def _emulated_version(component: Component) -> Minor | None:
     """Return the version whose locks apply; None if it is unknown. Emulation brings no removed flag or gate back."""
     oldest = component.version
-    for _, entry in _entries(component, "emulated-version"):
+    for _, entry in _split_flag_values(component, "emulated-version"):
         version = minor(entry.rpartition("=")[2].strip())
         if version is None:
             return None
@@ -111,7 +114,7 @@ def _emulated_version(component: Component) -> Minor | None:
     return oldest
 
 
-def _entries(component: Component, *flag_names: str) -> Iterator[tuple[Setting, str]]:
+def _split_flag_values(component: Component, *flag_names: str) -> Iterator[tuple[Setting, str]]:
     """Yield each comma-separated entry of the flags with these names, with its flag."""
     for flag in component.flags:
         if flag.name not in flag_names:
@@ -121,5 +124,6 @@ def _entries(component: Component, *flag_names: str) -> Iterator[tuple[Setting, 
                 yield flag, entry.strip()
 
 
-def _has_passed(since: Minor | None, version: Minor) -> bool:
+def _is_in_effect(since: Minor | None, version: Minor) -> bool:
+    """Return whether a change made in the version `since` applies to `version`. None stands for no change."""
     return since is not None and since <= version

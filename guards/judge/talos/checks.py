@@ -1,8 +1,7 @@
 """The checks of a rendered configuration that need no talosctl. Some are for faults that talosctl does not see.
 
 A Talos configuration has a *main document*, with the sections `machine` and `cluster`. Newer versions move settings
-from there into further YAML documents, each with a `kind`. The docstring of each check states what must be true, and
-the check yields a finding for each violation.
+from there into further YAML documents, each with a `kind`. Each check is named after the fault that it reports.
 """
 
 import posixpath
@@ -11,7 +10,7 @@ from collections.abc import Iterator
 
 from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
-from guards.judge.talos.merging import MAIN
+from guards.judge.talos.merging import MAIN, UNNAMED
 from guards.judge.talos.patches import faults
 from guards.judge.talos.releases import TESTED, label
 from guards.judge.talos.rendering import (
@@ -33,8 +32,9 @@ MACHINE_TYPES = {
     "join": "worker",
     "": "worker",
 }
+"""The role of a machine for each value that `generateType` or `machine.type` can have."""
 _HOSTNAME_SOURCES = ("", "MachineName", "InfrastructureName")
-_SUPERSEDED = {
+_SUPERSEDED_FIELDS = {
     ("machine", "network", "hostname"): "HostnameConfig",
     ("machine", "features", "stableHostname"): "HostnameConfig",
     ("machine", "network", "nameservers"): "ResolverConfig",
@@ -47,35 +47,41 @@ _FIX = "correct it in git"
 
 
 def unusable_spec(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """The fields beside the patches are ones that the controllers accept."""
+    """Report the fields, apart from the patches' contents, that the bootstrap provider or Sidero would reject."""
     for part in filter(None, (successor.talos, successor.server_class, rendering.server)):
         for key in PATCH_LISTS:
             node = part.spec.at(key)
             if node and not isinstance(node.value, list):
                 yield report(Level.ERROR, part, node, f"{key} is not a list; {_FIX}")
     if successor.talos:
-        yield from _unusable_config(successor.talos, live=successor.means.live)
+        yield from _check_talos_config(successor.talos, live=successor.means.live)
 
 
-def _unusable_config(config: Part, *, live: bool) -> Iterator[Finding]:
+def _check_talos_config(config: Part, *, live: bool) -> Iterator[Finding]:
+    """Report an invalid `generateType` or `hostname.source`, and missing `data`."""
+
     def is_invalid(node: Node, allowed: tuple[str, ...]) -> bool:
         is_final = live or not config.placeholder.search(node.text())
         return is_final and node.text() not in allowed
 
-    ending = f"so a new machine gets no configuration; {_FIX}"
+    consequence = f"so a new machine gets no configuration; {_FIX}"
     generate_type = config.spec.at("generateType")
     if generate_type and is_invalid(generate_type, (*MACHINE_TYPES, "none")):
-        yield report(Level.ERROR, config, generate_type, f"generateType is not controlplane, worker or none, {ending}")
+        text = f"generateType is not controlplane, worker or none, {consequence}"
+        yield report(Level.ERROR, config, generate_type, text)
+
     source = config.spec.at("hostname", "source")
     if source and is_invalid(source, _HOSTNAME_SOURCES):
-        yield report(Level.ERROR, config, source, f"hostname.source is not MachineName or InfrastructureName, {ending}")
+        text = f"hostname.source is not MachineName or InfrastructureName, {consequence}"
+        yield report(Level.ERROR, config, source, text)
+
     if not is_generated(config) and not config.spec.text(DATA):
         level = Level.ERROR if config.certain else Level.WARNING  # a ClusterClass may add the data
-        yield report(level, config, config.spec, f"generateType is none and data is empty, {ending}")
+        yield report(level, config, config.spec, f"generateType is none and data is empty, {consequence}")
 
 
 def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """Each patch is YAML, has known keys in its first two levels, and leaves a configuration."""
+    """Report each patch that is not YAML, has an unknown key in its first two levels, or deletes everything."""
     version = label(declared(successor) or TESTED)
     for patch in rendering.patches:
         if patch.name == DATA and patch.of.placeholder.match(patch.text):
@@ -88,43 +94,51 @@ def malformed_patch(successor: Successor, rendering: Rendering) -> Iterator[Find
 
 
 def json6902_on_several_documents(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """A JSON6902 patch meets a configuration of one document. An empty patch counts as one."""
+    """Report each JSON6902 patch of a configuration with several documents, which Talos refuses.
+
+    Talos treats an empty patch as JSON6902 too.
+    """
     for step in rendering.steps:
         patch = step.patch
         other_keys = [key for key in step.before if key != MAIN]
         if not patch.is_json6902 or not other_keys:
             continue
+
         kind, name = other_keys[0]
-        other = _describe_document(successor, rendering, kind, step.before[kind, name])
+        other_document = _describe_document(successor, rendering, kind, step.before[kind, name])
         if any(document.value for document in patch.documents):
             text = (
-                f"JSON6902 cannot patch a configuration of several documents, and this one has {other}; "
+                f"JSON6902 cannot patch a configuration of several documents, and this one has {other_document}; "
                 "write it as a mapping in strategicPatches"
             )
         else:
-            text = f"the patch is empty, which Talos refuses beside {other}; remove it"
+            text = f"the patch is empty, which Talos refuses beside {other_document}; remove it"
         yield patch_finding(patch, patch.documents[0] if patch.documents else patch.at, text)
 
 
 def conflicting_documents(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """No setting is both in the main document and in the document that replaces it."""
+    """Report each setting that is both in the main document and in the newer document that replaces it."""
     if not rendering.exact:
         return
-    for path, kind in _SUPERSEDED.items():
+
+    for path, kind in _SUPERSEDED_FIELDS.items():
         node = rendering.main.at(*path)
         if node is None or not node.value:
             continue
+
         field = ".".join(path)
-        if (kind, "") in rendering.documents:
-            yield from _conflict(successor, rendering, field, node, kind)
+        if (kind, UNNAMED) in rendering.documents:
+            yield from _report_conflict(successor, rendering, field, node, kind)
         elif kind == "KubeletConfig" and (rendering.contract or TESTED) > TESTED:
             text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field}"
             yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", Level.WARNING)
 
 
-def _conflict(successor: Successor, rendering: Rendering, field: str, node: Node, kind: str) -> Iterator[Finding]:
+def _report_conflict(
+    successor: Successor, rendering: Rendering, field: str, node: Node, kind: str
+) -> Iterator[Finding]:
     """Report a field of the main document beside the document `kind`. The fix depends on what has set the field."""
-    document = rendering.documents[kind, ""]
+    document = rendering.documents[kind, UNNAMED]
     patch = rendering.author(node)
     if patch is None:
         if rendering.contract and kind == "HostnameConfig":
@@ -132,25 +146,25 @@ def _conflict(successor: Successor, rendering: Rendering, field: str, node: Node
             yield value_finding(successor, rendering, document, text)
         return
 
-    other = _describe_document(successor, rendering, kind, document)
+    other_document = _describe_document(successor, rendering, kind, document)
     if patch.name == HOSTNAME:
         text = (
             f"unless talosVersion is v1.12 or newer, the bootstrap provider sets {field}, which conflicts with "
-            f"{other}; set talosVersion in git"
+            f"{other_document}; set talosVersion in git"
         )
         yield patch_finding(patch, patch.at, text)
     else:
         addition = ' with `auto: "off"`' if field.endswith(".hostname") else ""
         text = (
-            f"{field} conflicts with {other}; move the setting into that document{addition}, "
+            f"{field} conflicts with {other_document}; move the setting into that document{addition}, "
             f"or remove the {kind} with `$patch: delete`"
         )
         yield patch_finding(patch, node, text)
 
 
 def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """A HostnameConfig has a hostname or `auto`, not both."""
-    document = rendering.documents.get(("HostnameConfig", ""))
+    """Report a HostnameConfig that has both a hostname and `auto: stable`."""
+    document = rendering.documents.get(("HostnameConfig", UNNAMED))
     if document is None or not rendering.exact:
         return
     node = document.at("hostname")
@@ -163,11 +177,15 @@ def hostname_beside_auto(successor: Successor, rendering: Rendering) -> Iterator
 
 
 def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """extraKernelArgs are not combined with grubUseUKICmdline."""
+    """Report `extraKernelArgs` that are combined with `grubUseUKICmdline: true`."""
     install = rendering.main.entries("machine", "install")
     node = install.get("extraKernelArgs")
-    from_image = install.get("grubUseUKICmdline")
-    if node and node.items() and from_image and from_image.value is True and rendering.exact:
+    if node is None or not node.items():
+        return
+
+    cmdline_setting = install.get("grubUseUKICmdline")
+    uses_image_cmdline = cmdline_setting is not None and cmdline_setting.value is True
+    if uses_image_cmdline and rendering.exact:
         text = (
             "Talos refuses machine.install.extraKernelArgs beside grubUseUKICmdline: true, which talosVersion v1.12 "
             "generates; build the arguments into the image, or set machine.install.grubUseUKICmdline: false"
@@ -176,10 +194,11 @@ def kernel_arguments(successor: Successor, rendering: Rendering) -> Iterator[Fin
 
 
 def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """Talos can write `machine.files`. It finds out only at boot (WriteUserFiles), and then reboots for ever."""
+    """Report each entry of `machine.files` that Talos cannot write. Talos fails only at boot, and then reboots."""
     if not rendering.exact:
         return
-    created = set()
+
+    created_paths = set()
     for file in rendering.main.items("machine", "files"):
         verb = file.text("op")
         path = file.text("path")
@@ -187,19 +206,19 @@ def unwritable_file(successor: Successor, rendering: Rendering) -> Iterator[Find
         placeholder = (author.of if author else successor.pool).placeholder
         if placeholder.search(verb) or placeholder.match(path.lstrip("/")):
             continue  # the operation or the top-level folder is not known yet
+
         is_in_var = path.lstrip("/").partition("/")[0] == "var"
         if verb not in ("create", "append", "overwrite"):
             text = f"an op in machine.files is not create, append or overwrite, so Talos fails at boot; {_FIX}"
             yield value_finding(successor, rendering, file, text)
         elif verb == "create" and not (is_in_var or _is_creatable_in_etc(path)):
             text = "machine.files creates a file outside /var, so Talos fails at boot; move it under /var"
-            yield value_finding(
-                successor, rendering, file, f"{text}, or use `op: overwrite` for a file that Talos ships"
-            )
-        elif verb != "create" and is_in_var and path not in created:
+            text += ", or use `op: overwrite` for a file that Talos ships"
+            yield value_finding(successor, rendering, file, text)
+        elif verb != "create" and is_in_var and path not in created_paths:
             text = f"machine.files has `op: {verb}` under /var, where a new machine may lack the file; use `op: create`"
             yield value_finding(successor, rendering, file, text, Level.WARNING)
-        created.add(path)
+        created_paths.add(path)
 
 
 def _is_creatable_in_etc(path: str) -> bool:
@@ -208,7 +227,7 @@ def _is_creatable_in_etc(path: str) -> bool:
 
 
 def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """The installer is not the generic one, which ends with Talos 1.13."""
+    """Report the generic installer image in a version after Talos 1.13, for which it is not published."""
     node = installer(rendering)
     if node is None:
         return
@@ -221,18 +240,19 @@ def retired_installer(successor: Successor, rendering: Rendering) -> Iterator[Fi
 
 def installer(rendering: Rendering) -> Node | None:
     """Return the configuration's installer image, or None if no patch sets one."""
-    unattended = rendering.documents.get(("UnattendedInstallConfig", ""))
+    unattended = rendering.documents.get(("UnattendedInstallConfig", UNNAMED))
     return (unattended and unattended.at("installer", "image")) or rendering.main.at("machine", "install", "image")
 
 
 def _describe_document(successor: Successor, rendering: Rendering, kind: str, document: Node) -> str:
     """Name a document and where it comes from. A kind is shown only if it has the form of one."""
-    shown = kind if re.fullmatch(r"[A-Z][A-Za-z0-9]{0,39}Config", kind) else "document"
-    precedes_all_patches = rendering.steps and (kind, "") in rendering.steps[0].before
+    kind_name = kind if re.fullmatch(r"[A-Z][A-Za-z0-9]{0,39}Config", kind) else "document"
+    precedes_all_patches = rendering.steps and (kind, UNNAMED) in rendering.steps[0].before
     if not (precedes_all_patches and rendering.contract):
         patch = rendering.author(document)
-        return f"the {shown} from {patch.name} of {patch.of}" if patch else f"a {shown} from a patch"
+        return f"the {kind_name} from {patch.name} of {patch.of}" if patch else f"a {kind_name} from a patch"
+
     if declared(successor):
-        return f"the {shown} that talosVersion {label(rendering.contract)} generates"
+        return f"the {kind_name} that talosVersion {label(rendering.contract)} generates"
     provider = f"{'the' if successor.provider_talos else 'a'} bootstrap provider"
-    return f"the {shown} that {provider} built on Talos {label(rendering.contract)} generates by default"
+    return f"the {kind_name} that {provider} built on Talos {label(rendering.contract)} generates by default"

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from guards.judge.findings import Finding, Level
 from guards.judge.successor import Part, Successor
-from guards.judge.talos.merging import MAIN, Documents
+from guards.judge.talos.merging import MAIN, UNNAMED, Documents
 from guards.judge.talos.releases import TESTED
 from guards.judge.talos.rendering import (
     Rendering,
@@ -24,51 +24,55 @@ def no_install_disk(successor: Successor) -> Iterator[Finding]:
     """Report a pool, or single Servers of it, for which no patch sets an install disk."""
     config = successor.talos
     template = successor.infrastructure
-    base = rendered(successor)
-    if config is None or not base.exact:
+    pool_rendering = rendered(successor)
+    if config is None or not pool_rendering.exact:
         return
-    if (base.contract or TESTED) > TESTED:  # a newer Talos may take its disk from another setting
+    if (pool_rendering.contract or TESTED) > TESTED:  # a newer Talos may take its disk from another setting
         return
+
     is_pinned = bool(template and template.spec.text("serverRef", "name"))
     has_servers = template is None or is_pinned or template.spec.at("serverClassRef")
     if successor.infrastructure_kind == SIDERO_TEMPLATE and has_servers:
-        yield from _no_disk_on_servers(successor, config, base, is_pinned=is_pinned)
-    elif not _has_disk(base.documents) and _drops_the_disk(base):
+        yield from _check_sidero_servers(successor, config, pool_rendering, is_pinned=is_pinned)
+    elif not _has_disk(pool_rendering.documents) and _drops_the_disk(pool_rendering):
         # It is only a warning, because a machine that boots from a disk image installs nothing.
         text = f"a patch replaces machine.install or removes its disk, and then {_NO_DISK}"
         yield Finding(Level.WARNING, config, config.spec, f"{text}; a server that boots from the network needs one")
 
 
-def _no_disk_on_servers(successor: Successor, config: Part, base: Rendering, *, is_pinned: bool) -> Iterator[Finding]:
+def _check_sidero_servers(
+    successor: Successor, config: Part, pool_rendering: Rendering, *, is_pinned: bool
+) -> Iterator[Finding]:
     """Check each of Sidero's Servers, whose own patches and ServerClass can set the disk too.
 
     `is_pinned` says that the machine template names one Server in `serverRef`, so that no ServerClass is needed.
     """
-    known_servers = 0
-    without_disk = []
+    known_server_count = 0
+    servers_without_disk = []
     for rendering in on_servers(successor):
         if not rendering.server or not rendering.server.certain:
             continue
-        known_servers += 1
+        known_server_count += 1
         if rendering.exact and not _has_disk(rendering.documents):
-            without_disk.append(rendering.server)
+            servers_without_disk.append(rendering.server)
 
-    has_all_patches = known_servers > 0 and config.certain and (is_pinned or successor.server_class)
+    has_all_patches = known_server_count > 0 and config.certain and (is_pinned or successor.server_class)
     if not has_all_patches:
-        if not _has_disk(base.documents):
+        if not _has_disk(pool_rendering.documents):
             text = f"the install disk, because {_NO_DISK} and the ServerClass or its Servers are not at hand"
             yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="the install disk")
         return
+
     fix = "Talos cannot be installed; set one in the pool's patches, its ServerClass or its Servers"
-    if len(without_disk) == known_servers:  # one error for the pool replaces one for every Server
+    if len(servers_without_disk) == known_server_count:  # one error for the pool replaces one for every Server
         yield report(Level.ERROR, config, config.spec, f"{_NO_DISK}, so {fix}")
         return
-    for server in without_disk:
+    for server in servers_without_disk:
         yield report(Level.ERROR, server, server.spec, f"{_NO_DISK} for it, so {fix}")
 
 
 def _has_disk(documents: Documents) -> bool:
-    if ("UnattendedInstallConfig", "") in documents:
+    if ("UnattendedInstallConfig", UNNAMED) in documents:
         return True
     install = documents[MAIN].at("machine", "install") if MAIN in documents else None
     return bool(install and (install.text("disk") or install.at("diskSelector")))

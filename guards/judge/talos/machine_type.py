@@ -18,7 +18,7 @@ from guards.judge.talos.reporting import report, value_finding
 
 
 def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    """A control plane's next machine has the type controlplane, and that of any other pool the type worker."""
+    """Report a control plane whose next machine is not of type controlplane, or workers not of type worker."""
     config = successor.talos
     if config is None or config.only_founds:
         return
@@ -28,20 +28,25 @@ def wrong_machine_type(successor: Successor, rendering: Rendering) -> Iterator[F
 
 
 def _wrong_generate_type(successor: Successor, rendering: Rendering, config: Part) -> Iterator[Finding]:
+    """Report a `generateType` that does not fit the pool."""
     node = config.spec.at("generateType")
     if node is None:
         return
-    # Workers and members are generated with different keys, so a patch can only turn init into controlplane.
-    if successor.is_control_plane and node.text() == "init" and rendering.main.text("machine", "type"):
+
+    # A patch of `machine.type` can turn init into controlplane, and `_wrong_type_field` checks that patch. No patch
+    # repairs another mismatch, because workers and control-plane machines are generated with different keys.
+    is_init_overridden = node.text() == "init" and rendering.main.text("machine", "type")
+    if successor.is_control_plane and is_init_overridden:
         return
-    if fault := _fault(successor, node.text()):
+    if fault := _describe_mismatch(successor, node.text()):
         yield report(Level.ERROR, config, node, f"generateType {fault}")
 
 
 def _wrong_type_field(successor: Successor, rendering: Rendering, config: Part) -> Iterator[Finding]:
+    """Report a `machine.type`, from a patch or from `data`, that does not fit the pool."""
     node = rendering.main.at("machine", "type")
     if node and node.text():
-        if fault := _fault(successor, node.text()):
+        if fault := _describe_mismatch(successor, node.text()):
             yield value_finding(successor, rendering, node, f"machine.type {fault}")
         return
 
@@ -50,19 +55,19 @@ def _wrong_type_field(successor: Successor, rendering: Rendering, config: Part) 
         return
     if not successor.means.live and config.placeholder.search(config.spec.text("data")):
         return  # it may be filled in later
-    if fault := _fault(successor, ""):
+    if fault := _describe_mismatch(successor, machine_type=""):
         yield report(Level.ERROR, config, config.spec, f"data: machine.type {fault}")
 
 
-def _fault(successor: Successor, machine_type: str) -> str:
+def _describe_mismatch(successor: Successor, machine_type: str) -> str:
     """Return the cause and the fix. Empty if the type fits, or is not one of Talos', which other rules report."""
-    wanted = "controlplane" if successor.is_control_plane else "worker"
+    expected_type = "controlplane" if successor.is_control_plane else "worker"
     if machine_type == "init":
         effect = "starts an etcd cluster of its own"
-    elif MACHINE_TYPES.get(machine_type, wanted) == wanted:
+    elif MACHINE_TYPES.get(machine_type, expected_type) == expected_type:
         return ""
     elif successor.is_control_plane:
         effect = "is a worker, and never becomes an etcd member"
     else:
         effect = "tries to join etcd, where no provider manages its member"
-    return f"is {machine_type or 'empty'}, so a new machine {effect}; set it to {wanted} in git"
+    return f"is {machine_type or 'empty'}, so a new machine {effect}; set it to {expected_type} in git"

@@ -1,7 +1,8 @@
 """Apply Talos patches to the part of a configuration that is known without generating it.
 
-A value that no patch touches stays the same Node, so it can be traced to its patch. A path that is absent may be a
-generated one, so only talosctl can reject it.
+Talos has two forms of patch: a *strategic merge* patch is a partial configuration, and a *JSON6902* patch is a list of
+operations. A `Node` is a YAML value with its file and line. Unchanged values keep their Node, so each value of the
+result can be traced to the patch that set it. Patching an absent path is no error here, because Talos may generate it.
 
 Source: configpatcher and merge in talos/pkg/machinery/config.
 """
@@ -15,6 +16,8 @@ Documents = Mapping[tuple[str, str], Node]
 """The documents of a configuration by kind and name."""
 MAIN = "", ""
 """The key of the main document, which has neither."""
+UNNAMED = ""
+"""The name in the key of a document that has only a kind, such as the HostnameConfig."""
 
 _Key = TypeVar("_Key")
 
@@ -35,6 +38,7 @@ def patched(documents: Documents, patch: Node) -> Documents:
         document = _merge(document, patch)
     else:
         raise NotFollowed
+
     result = dict(documents)
     _set_or_delete(result, key, document)
     return result
@@ -64,6 +68,7 @@ def _merge_mapping(base: Node | None, patch: Node, field: str) -> Node | None:
 
 
 def _merge_list(base: Node | None, patch: Node) -> Node:
+    """Append the patch's items, and remove those that match an item with `$patch: delete` in its first key."""
     items = list(base.items()) if base else []
     items += [item for item in patch.items() if not _is_deletion(item)]
     for selector in patch.items():
@@ -85,6 +90,7 @@ def _apply_operation(document: Node, operation: Node) -> Node:
     path = _split_pointer(operation.text("path"))
     if not path:
         raise NotFollowed
+
     if verb in ("add", "replace"):
         value = operation.entries().get("value") or Node(None, operation.place)
         return _with_value(document, path, value, operation)
@@ -99,8 +105,10 @@ def _move_or_copy(document: Node, path: Sequence[str], operation: Node) -> Node:
     source = _split_pointer(operation.text("from"))
     value = _value_at(document, source) if source else None
     if value is None:
-        # The source may be a generated value. A stand-in will do only where no rule depends on what it is.
-        if len(path) <= 2 or any(key in ("image", "registries", "files") for key in path):
+        # The source may be a value that Talos generates. A dummy can take its place, unless the target is a whole
+        # section, or a field whose value a rule examines.
+        is_whole_section = len(path) <= 2
+        if is_whole_section or any(key in ("image", "registries", "files") for key in path):
             raise NotFollowed
         value = Node("generated", operation.place)
     elif operation.text("op") == "move":
@@ -113,6 +121,7 @@ def _split_pointer(pointer: str) -> list[str]:
 
 
 def _list_index(key: str, length: int) -> int | None:
+    """Return the list index for one segment of a JSON pointer, or None if it is no index. `-` means the end."""
     if key == "-":
         return length
     if key.isdecimal() and len(key) < 10:

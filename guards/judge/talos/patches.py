@@ -13,8 +13,8 @@ VERBS = ("add", "replace", "remove", "move", "copy", "test")
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")
 """The top-level keys of the main document. All other documents have apiVersion and kind."""
 _ROOT_PATHS = ("", "/", "/machine", "/cluster")
-_EMPTIED = "removes the generated configuration, so no machine could boot"
-_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
+_REMOVES_CONFIG_TEXT = "removes the generated configuration, so no machine could boot"
+_PLAUSIBLE_KEY = re.compile(r"[a-z][A-Za-z]{0,39}")
 
 Fault = tuple[Node, str]
 """A faulty value, and the description of what is wrong with it."""
@@ -32,6 +32,7 @@ def faults(document: Node, talos_version: str) -> Iterator[Fault]:
 
 
 def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
+    """Yield the faults of a strategic merge patch. `check_keys` also checks the keys within each section."""
     keys = document.entries()
     if not keys:
         yield document, f"the strategic patch has no keys, expected a mapping of {', '.join(SECTIONS)}"
@@ -39,38 +40,42 @@ def _strategic_faults(document: Node, *, check_keys: bool) -> Iterator[Fault]:
         if not document.text("apiVersion") or not document.text("kind"):
             yield document, "a Talos document needs both apiVersion and kind; this patch has only one"
     elif document.text("$patch"):
-        yield document, f"$patch of everything {_EMPTIED}"
+        yield document, f"$patch of everything {_REMOVES_CONFIG_TEXT}"
     else:
         for key, node in keys.items():
             if key not in SECTIONS:
-                yield node, f"unknown key {_mask(key, node)}; expected {', '.join(SECTIONS)}, or apiVersion and kind"
+                sections = ", ".join(SECTIONS)
+                yield node, f"unknown key {_mask_key(key, node)}; expected {sections}, or apiVersion and kind"
             elif key in FIELDS:
                 yield from _section_faults(key, node, check_keys=check_keys)
 
 
 def _section_faults(name: str, section: Node, *, check_keys: bool) -> Iterator[Fault]:
+    """Yield the faults of the section `machine` or `cluster` of a patch."""
     if section.text("$patch"):
-        yield section, f"$patch of {name} {_EMPTIED}"
+        yield section, f"$patch of {name} {_REMOVES_CONFIG_TEXT}"
     elif section.value is not None and not isinstance(section.value, dict):
         yield section, f"{name} is not a mapping"
+
     if not check_keys:
         return
     for key, node in section.entries().items():
         if key not in FIELDS[name] and key != "$patch":
-            yield node, f"unknown key {name}.{_mask(key, node)}{_hint(key, FIELDS[name])}"
+            yield node, f"unknown key {name}.{_mask_key(key, node)}{_closest_key_hint(key, FIELDS[name])}"
 
 
-def _mask(key: str, node: Node) -> str:
+def _mask_key(key: str, node: Node) -> str:
     """Mask a key that may be part of a value: in `{token: a,b}` and `token:a: b`, YAML reads the value as a key."""
-    return key if _KEY.fullmatch(key) and node.value is not None else "*"
+    return key if _PLAUSIBLE_KEY.fullmatch(key) and node.value is not None else "*"
 
 
-def _hint(key: str, valid_keys: Collection[str]) -> str:
+def _closest_key_hint(key: str, valid_keys: Collection[str]) -> str:
     closest = difflib.get_close_matches(key, valid_keys, 1)
     return f"; the closest is {closest[0]}" if closest else ""
 
 
 def _operation_faults(entry: Node) -> Iterator[Fault]:
+    """Yield the first fault of one JSON6902 operation, if it has any."""
     verb = entry.text("op")
     path = entry.text("path")
     if verb not in VERBS or "path" not in entry.entries():
@@ -80,6 +85,6 @@ def _operation_faults(entry: Node) -> Iterator[Fault]:
     elif verb in ("add", "replace") and "value" not in entry.entries():
         yield entry, f"the {verb} operation has no value"
     elif verb == "move" and entry.at("from") and entry.text("from") in _ROOT_PATHS:
-        yield entry, f"move of {entry.text('from') or 'everything'} {_EMPTIED}"
+        yield entry, f"move of {entry.text('from') or 'everything'} {_REMOVES_CONFIG_TEXT}"
     elif path in _ROOT_PATHS and verb in ("add", "replace", "remove", "move"):
-        yield entry, f"{verb} of {path or 'everything'} {_EMPTIED}"
+        yield entry, f"{verb} of {path or 'everything'} {_REMOVES_CONFIG_TEXT}"

@@ -15,7 +15,7 @@ from guards.talos.talosctl import Base, Rejection, Talosctl
 
 NO_CHANGE = "machine: {}"
 _DECODING_ERROR = re.compile(r"unknown keys found|not registered|cannot unmarshal|cannot construct")
-"""Errors about what a patch contains. All others may be about what it lacks."""
+"""Errors about an invalid key or type. Blanking cannot cause these, unlike errors about a missing value."""
 _PATH_ERROR = re.compile(r"rfc6902|failed to delete path|patch delete")
 _DEFINING_KEYS = ("apiVersion", "kind", "op", "path", "from")
 """The keys without whose values the rest of a document, or of a JSON6902 operation, says nothing."""
@@ -30,12 +30,12 @@ def blanked(text: str, placeholder: re.Pattern[str]) -> str:
         return text
     try:
         documents = list(yaml.compose_all(text, yaml.SafeLoader))
-        known = [document for document in documents if not _is_unknown_entry(document, placeholder)]
-        for document in known:
+        known_documents = [document for document in documents if not _is_unknown_entry(document, placeholder)]
+        for document in known_documents:
             if isinstance(document, yaml.SequenceNode):
                 document.value = [entry for entry in document.value if not _is_unknown_entry(entry, placeholder)]
-            _blank(document, placeholder, set())
-        return str(yaml.serialize_all(known)) if known else NO_CHANGE
+            _blank_in_place(document, placeholder, set())
+        return str(yaml.serialize_all(known_documents)) if known_documents else NO_CHANGE
     except (yaml.YAMLError, RecursionError):  # a placeholder may stand for several lines
         return NO_CHANGE
 
@@ -44,79 +44,92 @@ def _is_unknown_entry(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
     """Return whether a whole document or operation is unknown."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
-            if key.value in _DEFINING_KEYS and _is_unknown(value, placeholder):
+            if key.value in _DEFINING_KEYS and _is_placeholder(value, placeholder):
                 return True
-    return _is_unknown(node, placeholder)
+    return _is_placeholder(node, placeholder)
 
 
-def _is_unknown(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
+def _is_placeholder(node: yaml.Node, placeholder: re.Pattern[str]) -> bool:
     if isinstance(node, yaml.MappingNode):  # YAML reads an unquoted `{{ .a }}` as a mapping whose key is a mapping
         return any(isinstance(key, yaml.MappingNode) for key, _ in node.value)
     return isinstance(node, yaml.ScalarNode) and bool(placeholder.search(node.value))
 
 
-def _blank(node: yaml.Node, placeholder: re.Pattern[str], seen: set[int]) -> None:
-    if id(node) in seen:  # an alias
+def _blank_in_place(node: yaml.Node, placeholder: re.Pattern[str], visited: set[int]) -> None:
+    """Replace each placeholder below `node` with null, and drop the list items and keys that are placeholders."""
+    if id(node) in visited:  # an alias
         return
-    seen.add(id(node))
+    visited.add(id(node))
+
     if isinstance(node, yaml.SequenceNode):
-        node.value = [item for item in node.value if not _is_unknown(item, placeholder)]
+        node.value = [item for item in node.value if not _is_placeholder(item, placeholder)]
         for item in node.value:
-            _blank(item, placeholder, seen)
+            _blank_in_place(item, placeholder, visited)
     elif isinstance(node, yaml.MappingNode):
         entries = []
         for key, value in node.value:
-            if _is_unknown(key, placeholder):
+            if _is_placeholder(key, placeholder):
                 continue
-            if _is_unknown(value, placeholder):
+            if _is_placeholder(value, placeholder):
                 entries.append((key, yaml.ScalarNode("tag:yaml.org,2002:null", "null")))
             else:
-                _blank(value, placeholder, seen)
+                _blank_in_place(value, placeholder, visited)
                 entries.append((key, value))
         node.value = entries
 
 
-def certain_rejection(talosctl: Talosctl, base: Base, written: Sequence[str], blank: Sequence[str]) -> Rejection | None:
-    """Return a rejection that the unknown values do not explain.
+def certain_rejection(
+    talosctl: Talosctl, base: Base, originals: Sequence[str], blanked_texts: Sequence[str]
+) -> Rejection | None:
+    """Return talosctl's rejection, or None if it accepts the patches or the placeholders may be the only cause.
 
-    `written` are the base's data and then the patches, and `blank` are the same after `blanked`. A placeholder can be
-    an invalid value, and a blank a missing one, so neither version's rejection counts as such.
+    `originals` has the base's data followed by the patches, and `blanked_texts` has the same without placeholders.
+    Neither rejection alone is proof: `${VIP}` is an invalid address, and null in its place is a missing one.
     """
-    as_written = talosctl.rejection_of(base, written[1:])
-    if as_written is None or written == blank:
-        return as_written
-    rejection = talosctl.rejection_of(replace(base, data=blank[0]), blank[1:])
+    original_rejection = talosctl.rejection_of(base, originals[1:])
+    if original_rejection is None or originals == blanked_texts:
+        return original_rejection
+
+    rejection = talosctl.rejection_of(replace(base, data=blanked_texts[0]), blanked_texts[1:])
     if rejection is None:
         return None
+
     if _DECODING_ERROR.search(rejection.message):
-        is_complete = written[rejection.patch + 1] == blank[rejection.patch + 1]
+        is_complete = originals[rejection.patch + 1] == blanked_texts[rejection.patch + 1]
         # Blanking has renumbered the lines of an incomplete patch.
         return rejection if is_complete else replace(rejection, message=re.sub(r"line \d+:", "", rejection.message))
-    common_errors = [error for error in _errors(rejection) if error in _errors(as_written)]
+
+    common_errors = [error for error in _error_lines(rejection) if error in _error_lines(original_rejection)]
     if common_errors:
         return replace(rejection, message="\n".join(common_errors))
-    # Even a complete patch may build on an unknown configuration, patch or path.
-    if written[0] != blank[0] or NO_CHANGE in blank or _PATH_ERROR.search(rejection.message):
+
+    # A patch without placeholders may fail merely because it builds on something that blanking has removed.
+    is_base_unknown = originals[0] != blanked_texts[0]
+    is_a_patch_unknown = NO_CHANGE in blanked_texts
+    if is_base_unknown or is_a_patch_unknown or _PATH_ERROR.search(rejection.message):
         return None
-    return _rejection_of_a_complete_patch(talosctl, base, written[1:], blank[1:])
+    return _rejection_of_a_complete_patch(talosctl, base, originals[1:], blanked_texts[1:])
 
 
 def _rejection_of_a_complete_patch(
-    talosctl: Talosctl, base: Base, written: Sequence[str], blank: Sequence[str]
+    talosctl: Talosctl, base: Base, originals: Sequence[str], blanked_texts: Sequence[str]
 ) -> Rejection | None:
     """Return the errors that a patch without placeholders brings about, and that no later patch fixes."""
-    rejection = talosctl.rejection_of(base, blank)
-    lasting = _errors(rejection)
+    rejection = talosctl.rejection_of(base, blanked_texts)
+    final_errors = _error_lines(rejection)
     while rejection and rejection.patch >= 0:
-        earlier = talosctl.rejection_of(base, blank[: rejection.patch])
-        added = [error for error in _errors(rejection) if error in lasting and error not in _errors(earlier)]
-        if added and written[rejection.patch] == blank[rejection.patch]:
-            return replace(rejection, message="\n".join(added))
+        earlier = talosctl.rejection_of(base, blanked_texts[: rejection.patch])
+        earlier_errors = _error_lines(earlier)
+        new_errors = [
+            error for error in _error_lines(rejection) if error in final_errors and error not in earlier_errors
+        ]
+        if new_errors and originals[rejection.patch] == blanked_texts[rejection.patch]:
+            return replace(rejection, message="\n".join(new_errors))
         rejection = earlier
     return None
 
 
-def _errors(rejection: Rejection | None) -> list[str]:
+def _error_lines(rejection: Rejection | None) -> list[str]:
     """Return the lines of the message, without the headings that count them."""
     lines = [line.strip("\t* ") for line in rejection.message.splitlines()] if rejection else []
     return [line for line in lines if line and not line.endswith("occurred:") and not line.startswith("WARNING: ")]

@@ -38,24 +38,24 @@ def too_new_for_the_provider(successor: Successor, rendering: Rendering) -> Iter
     config = successor.talos
     if config is None:
         return
+
     features: list[Feature] = []
     for patch in rendering.patches:
         if patch.of is config and not patch.is_implied:  # Sidero's patches never reach the provider
             features += new_features(patch)
 
     if successor.provider_talos:
-        yield from _unknown_to_the_provider(features, successor.provider_talos)
+        yield from _report_unknown_features(features, successor.provider_talos)
     elif features:
         newest = max(features, key=lambda feature: feature.since)
         text = f"{_PROVIDER_VERSION}; for {newest.name} it must be built on {label(newest.since)}"
         yield Finding(Level.NOT_CHECKED, config, newest.at, text)
     elif rendering.contract is None and is_generated(config) and not config.spec.text("talosVersion"):
-        yield Finding(
-            Level.NOT_CHECKED, config, config.spec, f"{_PROVIDER_VERSION}, which is the default of talosVersion"
-        )
+        text = f"{_PROVIDER_VERSION}, which is the default of talosVersion"
+        yield Finding(Level.NOT_CHECKED, config, config.spec, text)
 
 
-def _unknown_to_the_provider(features: list[Feature], provider: Minor) -> Iterator[Finding]:
+def _report_unknown_features(features: list[Feature], provider: Minor) -> Iterator[Finding]:
     for feature in features:
         if feature.since > provider:
             text = (
@@ -71,10 +71,12 @@ def too_new_for_the_installer(successor: Successor, rendering: Rendering) -> Ite
     version = minor(tag)
     if version is None or not rendering.exact:
         return
-    generated = rendering.steps[0].before  # those are a matter of talosVersion, which has a rule of its own
+
+    # Generated documents depend on `talosVersion`, which `talos_older_than_its_configuration` checks.
+    generated_documents = rendering.steps[0].before
     for (kind, name), document in rendering.documents.items():
         since = NEW_KINDS.get(kind)
-        if since and since > version and (kind, name) not in generated:
+        if since and since > version and (kind, name) not in generated_documents:
             text = f"{kind} needs Talos {label(since)}, but the installer is of {tag}; upgrade it, or remove that"
             yield soften_unless_metal(successor, value_finding(successor, rendering, document, text))
 
@@ -91,7 +93,7 @@ def new_features(patch: Patch) -> Iterator[Feature]:
     for document in patch.documents:
         kind = document.text("kind")
         if kind in NEW_KINDS:
-            yield Feature(kind, NEW_KINDS[kind], patch, document)
+            yield Feature(name=kind, since=NEW_KINDS[kind], patch=patch, at=document)
         for path, since in NEW_KEYS.items():
             if node := document.at(*path):
-                yield Feature(".".join(path), since, patch, node)
+                yield Feature(name=".".join(path), since=since, patch=patch, at=node)

@@ -1,4 +1,4 @@
-"""What each release of Talos and of its bootstrap provider knows."""
+"""Tables of the configuration fields and document kinds that each release of Talos and its bootstrap provider knows."""
 
 import re
 
@@ -26,7 +26,7 @@ FIELDS = {"machine": frozenset(_MACHINE_FIELDS.split()), "cluster": frozenset(_C
 Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file.
 """
 
-_KINDS = {
+_KINDS_BY_VERSION = {
     (1, 10): "Ethernet PCIDriverRebind UserVolume",
     (1, 11): "ExistingVolume RawVolume SwapVolume Zswap",
     (1, 12): (
@@ -44,7 +44,7 @@ _KINDS = {
         "Sysfs UdevRules UnattendedInstall Veth"
     ),
 }
-NEW_KINDS = {f"{name}Config": since for since, names in _KINDS.items() for name in names.split()}
+NEW_KINDS = {f"{name}Config": since for since, names in _KINDS_BY_VERSION.items() for name in names.split()}
 """The first Talos version of each document kind that is newer than v1.9.
 
 Source: the kinds registered in talos/pkg/machinery/config/types, up to v1.14.0-rc.1.
@@ -54,10 +54,10 @@ NEW_KEYS: dict[tuple[str, ...], Minor] = {
     ("machine", "network", "kubespan", "filters", "excludeAdvertisedNetworks"): (1, 13),
     ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled"): (1, 13),
 }
-"""The same for the keys of the main document, up to v1.13."""
+"""The first Talos version of each key of the main document that is newer than v1.9, up to v1.13."""
 
 PROVIDER_IMAGE = "cluster-api-talos-controller"
-_PROVIDERS: dict[str, Minor] = {
+_TALOS_BY_PROVIDER_RELEASE: dict[str, Minor] = {
     "0.6.5": (1, 7),
     "0.6.6": (1, 8),
     "0.6.7": (1, 9),
@@ -71,13 +71,13 @@ _PROVIDERS: dict[str, Minor] = {
     "0.7.0-alpha.2": (1, 13),
 }
 """The Talos version in the go.mod of each release of the bootstrap provider."""
-_PROVIDER = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
+_PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v([^@]+)(?:@.*)?")
 
 
 def built_on(image: str) -> Minor | None:
     """Return the Talos version that an image of the bootstrap provider is built on; None for any other image."""
-    match = _PROVIDER.fullmatch(image)
-    return _PROVIDERS.get(match[1]) if match else None
+    match = _PROVIDER_IMAGE_PATTERN.fullmatch(image)
+    return _TALOS_BY_PROVIDER_RELEASE.get(match[1]) if match else None
 
 
 def label(version: Minor) -> str:

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from guards.judge.successor import NOWHERE, NotYaml, Part, Successor
-from guards.judge.talos.merging import MAIN, Documents, NotFollowed, patched
+from guards.judge.talos.merging import MAIN, UNNAMED, Documents, NotFollowed, patched
 from guards.judge.talos.releases import HOSTNAME_DOCUMENT, TESTED
 from guards.shared.located import Node, written
 from guards.talos.talosctl import Unavailable
@@ -30,7 +30,7 @@ PATCH_LISTS = ("configPatches", "strategicPatches")
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Patch:
-    """One patch of a configuration. `of` is the object that contains it, and `at` is its place in that object."""
+    """One patch of a configuration, with the object that contains it and its place in that object."""
 
     of: Part
     name: str
@@ -48,7 +48,7 @@ class Patch:
 
     @property
     def is_json6902(self) -> bool:
-        """Talos reads whatever is not a configuration as operations, even an empty text."""
+        """Whether Talos reads the patch as JSON6902 operations, which it also does with an empty patch."""
         is_list = not self.documents or isinstance(self.documents[0].value, list)
         return is_list and self.name != DATA and self.unreadable is None
 
@@ -64,6 +64,8 @@ class Step:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Rendering:
+    """The known part of a machine's Talos configuration, with the history of its patches."""
+
     contract: Minor | None
     """The Talos version that the configuration is generated for. None if it is not generated, or that is unknown."""
     documents: Documents
@@ -93,9 +95,11 @@ class Rendering:
         return replace(self, documents=self.steps[count].before, steps=self.steps[:count])
 
     def with_patches(self, patches: Iterator[Patch]) -> "Rendering":
+        """Return this rendering after further patches. A patch that cannot be applied makes the result inexact."""
         steps = list(self.steps)
         documents = self.documents
         exact = self.exact
+
         for patch in patches:
             before = documents
             if patch.unreadable is not None:
@@ -121,7 +125,7 @@ def on_servers(successor: Successor) -> list[Rendering]:
 
 def _render(successor: Successor) -> Rendering:
     config = successor.talos
-    contract = _contract(successor, config) if config and is_generated(config) else None
+    contract = _resolve_contract(successor, config) if config and is_generated(config) else None
     rendering = Rendering(contract, _generated_documents(contract))
     if config:
         rendering = rendering.with_patches(_provider_patches(successor, config, contract))
@@ -140,6 +144,7 @@ def _render_on_servers(successor: Successor) -> list[Rendering]:
 
 
 def is_generated(config: Part) -> bool:
+    """Return whether the provider generates the configuration, instead of taking it from the field `data`."""
     return config.spec.text("generateType") != "none"
 
 
@@ -148,18 +153,19 @@ def declared(successor: Successor) -> Minor | None:
     return minor(successor.talos.spec.text("talosVersion")) if successor.talos else None
 
 
-def _contract(successor: Successor, config: Part) -> Minor | None:
+def _resolve_contract(successor: Successor, config: Part) -> Minor | None:
     """Return the Talos version that the provider generates the configuration for, or None if it is unknown.
 
     This is `talosVersion`, limited to the Talos that the provider is built on, which is also the default. If the
     provider's version is unknown, the default is talosctl's version, or without talosctl that of the tested provider.
     """
-    wanted = declared(successor)
+    declared_version = declared(successor)
     provider = successor.provider_talos
-    if wanted:
-        return min(wanted, provider or wanted)
+    if declared_version:
+        return min(declared_version, provider or declared_version)
     if config.spec.text("talosVersion"):  # malformed, or yet to be filled in
         return None
+
     if provider:
         return provider
     if successor.means.talosctl is None:
@@ -171,13 +177,15 @@ def _contract(successor: Successor, config: Part) -> Minor | None:
 
 
 def _generated_documents(contract: Minor | None) -> Documents:
+    """Return the few generated values that patches can conflict with, for this Talos version."""
     if contract is None:
         return {}
     if contract < HOSTNAME_DOCUMENT:
         return {MAIN: written({"machine": {"features": {"stableHostname": contract > (1, 1)}}}, NOWHERE)}
+
     # A provider that is built on Talos 1.14 generates no machine.install for it.
     main = {"machine": {"install": {"grubUseUKICmdline": True}}} if contract <= TESTED else {}
-    return {MAIN: written(main, NOWHERE), ("HostnameConfig", ""): written({"auto": "stable"}, NOWHERE)}
+    return {MAIN: written(main, NOWHERE), ("HostnameConfig", UNNAMED): written({"auto": "stable"}, NOWHERE)}
 
 
 def _provider_patches(successor: Successor, config: Part, contract: Minor | None) -> Iterator[Patch]:
@@ -201,8 +209,9 @@ def _provider_patches(successor: Successor, config: Part, contract: Minor | None
         yield from _patches_of(successor, config)
 
 
-def _implied_patch(config: Part, name: str, at: Node, content: dict[str, Any]) -> Patch:
-    return Patch(config, name, at, json.dumps(content), (written(content, at.place),))
+def _implied_patch(config: Part, name: str, node: Node, content: dict[str, Any]) -> Patch:
+    """Return a patch that stands for something that the provider sets itself."""
+    return Patch(config, name, at=node, text=json.dumps(content), documents=(written(content, node.place),))
 
 
 def _subnets(successor: Successor) -> dict[str, list[str]]:
@@ -216,11 +225,12 @@ def _subnets(successor: Successor) -> dict[str, list[str]]:
 
 
 def _patches_of(successor: Successor, part: Part) -> Iterator[Patch]:
+    """Yield an object's JSON6902 patches and then its strategic patches."""
     for index, entry in enumerate(part.spec.items("configPatches")):
         # The API server drops a null value, and the controllers send null for an absent one.
         operation = Node({"value": Node(None, entry.place), **entry.entries()}, entry.place)
         text = json.dumps([operation.plain()], ensure_ascii=False)
-        yield Patch(part, f"configPatches[{index}]", entry, text, (Node([operation], entry.place),))
+        yield Patch(part, f"configPatches[{index}]", at=entry, text=text, documents=(Node([operation], entry.place),))
     for index, entry in enumerate(part.spec.items("strategicPatches")):
         yield _parse_patch(successor, part, f"strategicPatches[{index}]", entry)
 
@@ -229,16 +239,16 @@ def _parse_patch(successor: Successor, part: Part, name: str, entry: Node) -> Pa
     try:
         if not isinstance(entry.value, str):
             raise NotYaml("must be a string; start it with `|`", entry.place)
-        return Patch(part, name, entry, entry.value, tuple(successor.means.documents(entry)))
+        return Patch(part, name, at=entry, text=entry.value, documents=tuple(successor.means.documents(entry)))
     except NotYaml as error:
-        return Patch(part, name, entry, entry.text(), unreadable=error)
+        return Patch(part, name, at=entry, text=entry.text(), unreadable=error)
 
 
-def _contains(documents: Documents, wanted: Node) -> bool:
+def _contains(documents: Documents, target: Node) -> bool:
     pending = list(documents.values())
     while pending:
         node = pending.pop()
-        if node is wanted:
+        if node is target:
             return True
         pending += (*node.entries().values(), *node.items())
     return False

@@ -30,30 +30,30 @@ def is_metal(successor: Successor) -> bool:
     return successor.infrastructure_kind in _METAL_TEMPLATES
 
 
-def report(level: Level, of: Part, at: Node, text: str) -> Finding:
-    """Return a finding about the value `at` in the object `of`.
+def report(level: Level, part: Part, node: Node, text: str) -> Finding:
+    """Return a finding about the value `node` in the object `part`.
 
     Correcting a ServerClass or a Server triggers no run, so an error in either also says how to start one.
     """
-    if level is Level.ERROR and of.kind in ("ServerClass", "Server"):
+    if level is Level.ERROR and part.kind in ("ServerClass", "Server"):
         text += ", and if a run has failed, start another with `capi-rollout submit`"
-    return Finding(level, of, at, text)
+    return Finding(level, part, node, text)
 
 
-def patch_finding(patch: Patch, at: Node, text: str, level: Level = Level.ERROR) -> Finding:
-    """Return a finding about the value `at` in a patch. Its text begins with the patch's name."""
-    return report(level, patch.of, at, f"{patch.name}: {text}")
+def patch_finding(patch: Patch, node: Node, text: str, level: Level = Level.ERROR) -> Finding:
+    """Return a finding about the value `node` in a patch. Its text begins with the patch's name."""
+    return report(level, patch.of, node, f"{patch.name}: {text}")
 
 
 def value_finding(
-    successor: Successor, rendering: Rendering, at: Node, text: str, level: Level = Level.ERROR
+    successor: Successor, rendering: Rendering, node: Node, text: str, level: Level = Level.ERROR
 ) -> Finding:
-    """Return a finding about the value `at` of the rendering, attributed to the patch that set it.
+    """Return a finding about the value `node` of the rendering, attributed to the patch that set it.
 
     A value that no patch has set is attributed to the pool's bootstrap configuration.
     """
-    if patch := rendering.author(at):
-        return patch_finding(patch, at, text, level)
+    if patch := rendering.author(node):
+        return patch_finding(patch, node, text, level)
     config = successor.talos or successor.pool
     return report(level, config, config.spec, text)
 
@@ -74,14 +74,15 @@ def for_each_server(check: Check) -> Callable[[Successor], Iterator[Finding]]:
 
     @wraps(check)
     def rule(successor: Successor) -> Iterator[Finding]:
-        base = rendered(successor)
-        pool_findings = {finding.identity: finding for finding in check(successor, base)}
+        pool_rendering = rendered(successor)
+        pool_findings = {finding.identity: finding for finding in check(successor, pool_rendering)}
         has_known_server = any(server.certain for server in successor.servers or ())
         findings = {} if has_known_server else dict(pool_findings)
+
         for rendering in on_servers(successor):
             server = rendering.server
             assert server
-            has_patches = len(rendering.steps) > len(base.steps)
+            has_patches = len(rendering.steps) > len(pool_rendering.steps)
             server_findings = check(successor, rendering) if has_patches else pool_findings.values()
             for finding in server_findings:
                 if finding.of is not server and finding.identity not in pool_findings:  # the Server's patches cause it

@@ -15,7 +15,7 @@ from guards.judge.talos.rendering import Rendering
 from guards.judge.talos.reporting import SIDERO_TEMPLATE, Check, for_each_server
 from guards.judge.talos.validation import validated
 
-_BUILT_IN: tuple[Check, ...] = (
+_BUILT_IN_CHECKS: tuple[Check, ...] = (
     checks.unusable_spec,
     checks.malformed_patch,
     wrong_machine_type,
@@ -48,14 +48,14 @@ def rejected_by_talosctl(successor: Successor, rendering: Rendering) -> Iterator
 
 
 def _built_in_errors(successor: Successor, rendering: Rendering) -> Iterator[Finding]:
-    for check in _BUILT_IN:
+    for check in _BUILT_IN_CHECKS:
         for finding in check(successor, rendering):
             if finding.level is Level.ERROR:
                 yield finding
 
 
 def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
-    """Say which of the objects whose patches Sidero applies at boot are not at hand."""
+    """Report as not checked the patches of Sidero's ServerClass and Servers, if those objects were not read."""
     config = successor.talos
     template = successor.infrastructure
     if config is None or successor.infrastructure_kind != SIDERO_TEMPLATE:
@@ -63,16 +63,17 @@ def unseen_sidero_patches(successor: Successor) -> Iterator[Finding]:
     is_pinned = bool(template and template.spec.at("serverRef"))
     if template and not (is_pinned or template.spec.at("serverClassRef")):
         return
-    unseen = []
+
+    missing = []
     if successor.server_class is None and not is_pinned:  # a pinned Server needs no ServerClass
-        unseen.append("ServerClass")
+        missing.append("ServerClass")
     if successor.servers is None:
-        unseen.append("Servers")
-    if unseen:
-        text = f"the Talos patches of Sidero's {' and '.join(unseen)}; a run reads them if preconditions.hosts is on"
+        missing.append("Servers")
+    if missing:
+        text = f"the Talos patches of Sidero's {' and '.join(missing)}; a run reads them if preconditions.hosts is on"
         yield Finding(Level.NOT_CHECKED, config, config.spec, text, topic="Sidero's patches")
 
 
-_PER_SERVER = [for_each_server(check) for check in (*_BUILT_IN, rejected_by_talosctl)]
+_PER_SERVER = [for_each_server(check) for check in (*_BUILT_IN_CHECKS, rejected_by_talosctl)]
 _PER_POOL = [no_install_disk, unseen_sidero_patches]
-RULES = tuple(Rule(find, "talos-config", "talos-patch") for find in (*_PER_SERVER, *_PER_POOL))
+RULES = tuple(Rule(find, precondition="talos-config", in_verify="talos-patch") for find in (*_PER_SERVER, *_PER_POOL))

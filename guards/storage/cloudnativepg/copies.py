@@ -1,5 +1,10 @@
-"""Which claims a `cloudnativepg` entry covers, and which of them are last copies."""
+"""Report to the preconditions where CloudNativePG keeps its data, and which Nodes must not be removed.
 
+A PostgreSQL instance on node-local volumes loses its data with its machine. That is harmless only while an instance
+on another Node has the same data. This module reads the state, and `holds` decides.
+"""
+
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 from guards.storage.cloudnativepg.holds import blocked_drains, last_copies, lifted_budgets, shortages
@@ -11,10 +16,17 @@ from guards.storage.volumes import NODE, read_node
 
 def copies(entry: Entry, reader: Client) -> Copies:
     """Read the PostgreSQL Clusters and the node-local volumes, and return what the preconditions need to know."""
-    nodes = reader.list(NODE, "", "", read_node)
+    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     volumes = volumes_on_disks(reader, nodes)
     state = read_state(reader, entry.namespace, nodes)
-    covered = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
-    last = (*last_copies(state, volumes), *blocked_drains(state, volumes))
-    data_nodes = frozenset(local.node for local in volumes if local.volume.claim in covered)
-    return Copies(covered, last, lifted_budgets(state), tuple(shortages(state)), data_nodes=data_nodes)
+
+    covered_claims = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
+    node_holds = (*last_copies(state, volumes), *blocked_drains(state, volumes))
+    data_nodes = frozenset(local.node for local in volumes if local.volume.claim in covered_claims)
+    return Copies(
+        covered=covered_claims,
+        last=node_holds,
+        lifted=lifted_budgets(state),
+        missing=tuple(shortages(state)),
+        data_nodes=data_nodes,
+    )

@@ -7,6 +7,7 @@ the permit, so the last copies are determined again before the host is rebooted 
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.shared.storage import Entry
 from guards.storage.cloudnativepg.holds import last_copies
@@ -18,9 +19,10 @@ from guards.storage.volumes import NODE, read_node
 
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Return the claims on the host whose PostgreSQL Cluster could not go on without them."""
-    nodes = reader.list(NODE, "", "", read_node)
+    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     state = read_state(reader, entry.namespace, nodes)
     state = replace(state, ready_nodes=state.ready_nodes - wipe.leaving)
+
     # The host's Node is usually deleted, and the label in a volume's affinity need not be that Node's name. So every
     # volume that is on no other existing Node is assumed to be on the host.
     other_nodes = {node.name for node in nodes} - {wipe.node}

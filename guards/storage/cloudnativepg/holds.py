@@ -19,27 +19,32 @@ SHARED_NODE = "docs/storage.md#several-instances-on-one-node"
 def last_copies(state: State, volumes: Collection[LocalVolume]) -> Iterator[LastCopy]:
     """Yield a claim of each instance whose Cluster could not go on without that instance's Node."""
     for node in sorted({volume.node for volume in volumes}):
-        lost = [recorded.instance for recorded in instances_on(node, state, volumes)]
-        for instance in lost:
+        lost_instances = [recorded.instance for recorded in instances_on(node, state, volumes)]
+        for instance in lost_instances:
             # The claim of PGDATA has the instance's name, and the others add a suffix to it.
             claim = min(state.claims_of(instance), key=lambda claim: claim.name)
             cluster = state.cluster_of(claim)
             if cluster is None:
                 continue
-            if objection := _why_last(state, cluster, lost):
+
+            if objection := _explain_last_copy(state, cluster, lost_instances):
                 cause, fix = objection
                 text = f"claim {claim} on Node {node} may be the last copy of PostgreSQL Cluster {cluster}, {cause}"
-                yield LastCopy(node, str(claim), text, (fix,))
+                yield LastCopy(node, str(claim), text, remedies=(fix,))
 
 
-def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tuple[str, Remedy] | None:
+def _explain_last_copy(
+    state: State, cluster: Cluster, lost_instances: Collection[Instance]
+) -> tuple[str, Remedy] | None:
     """Return the cause and the remedy if the Cluster cannot spare these instances."""
     if cluster.hibernated:  # nothing runs, so no other instance can show that it has the data
         resume = f"{cluster.kubectl('annotate')} --overwrite {HIBERNATION}=off"
         return "which is hibernated", safe(f"resume {cluster}", resume)
-    survivors = state.instances_of(cluster).difference(lost)
+
+    survivors = state.instances_of(cluster).difference(lost_instances)
     if not survivors:
-        return "which has no instance elsewhere", _add_instance(cluster)
+        return "which has no instance elsewhere", _add_instance_remedy(cluster)
+
     wait = inspection(f"wait for {cluster}, or find the cause", cluster.kubectl("describe"))
     if cluster.is_changing_primary or not state.serves(cluster.primary_instance):
         return "which has no Ready primary", wait
@@ -48,7 +53,7 @@ def _why_last(state: State, cluster: Cluster, lost: Collection[Instance]) -> tup
     return None
 
 
-def _add_instance(cluster: Cluster) -> Remedy:
+def _add_instance_remedy(cluster: Cluster) -> Remedy:
     return safe(f"add an instance of {cluster} on another Node", cluster.patch(instances=cluster.instances + 1))
 
 
@@ -56,12 +61,15 @@ def blocked_drains(state: State, volumes: Collection[LocalVolume]) -> Iterator[L
     """Yield each Node whose drain a Cluster's PodDisruptionBudgets would block for ever."""
     local_claims = {local.volume.claim_uid for local in volumes}
     pinned = {claim.instance for claim in state.claims if claim.uid in local_claims}
+
     for cluster in state.clusters:
         for node, evicted in sorted(_evictions_by_node(state, cluster).items()):
-            if objection := _why_blocked(cluster, evicted, evicted & pinned):
+            if objection := _explain_blocked_drain(cluster, evicted, evicted & pinned):
                 cause, remedies = objection
                 text = f"PostgreSQL Cluster {cluster} has {cause}, so its budget blocks the drain of Node {node}"
-                yield LastCopy(node, str(cluster), text, remedies, "storage-setup", only_blocks_drain=True)
+                yield LastCopy(
+                    node, str(cluster), text, remedies=remedies, rule="storage-setup", only_blocks_drain=True
+                )
 
 
 def _evictions_by_node(state: State, cluster: Cluster) -> dict[str, set[Instance]]:
@@ -73,24 +81,29 @@ def _evictions_by_node(state: State, cluster: Cluster) -> dict[str, set[Instance
     return evictions
 
 
-def _why_blocked(
+def _explain_blocked_drain(
     cluster: Cluster, evicted: Collection[Instance], pinned: Collection[Instance]
 ) -> tuple[str, tuple[Remedy, ...]] | None:
     """Return the cause and the remedies if one drain cannot evict all these instances.
 
     Those that are `pinned` to the Node's disks stay Pending after their eviction.
     """
-    outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
-    if cluster.guards_primary and cluster.instances == 1 and cluster.primary_instance in evicted:
-        return "one instance", (_add_instance(cluster), outage)
-    pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
-    move = inspection(f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE})", pods)
+    accept_outage = Remedy(f"accept an outage of {cluster}", cluster.patch(enablePDB=False), Risk.SAFEGUARDS)
+    evicts_only_instance = cluster.instances == 1 and cluster.primary_instance in evicted
+    if cluster.guards_primary and evicts_only_instance:
+        return "one instance", (_add_instance_remedy(cluster), accept_outage)
+
+    list_pods = f"kubectl -n {cluster.namespace} get pods -l cnpg.io/cluster={cluster.name} -o wide"
+    move_replica = inspection(f"move a replica of {cluster} to a Node that has no instance ({SHARED_NODE})", list_pods)
     if cluster.guards_primary and len(pinned) >= cluster.instances > 1:  # no instance can take over as the primary
-        return "all its instances on one Node's disks", (move, outage)
-    if cluster.guards_replicas and len(evicted) > 1 and pinned:  # a switchover only turns the primary into a replica
+        return "all its instances on one Node's disks", (move_replica, accept_outage)
+
+    # The budget of the replicas lets only one be down, and a pinned replica never comes back. A switchover does not
+    # help, because it only turns the primary into one more replica.
+    if cluster.guards_replicas and len(evicted) > 1 and pinned:
         window = cluster.patch(nodeMaintenanceWindow={"inProgress": True, "reusePVC": True})
         text = f"let several replicas of {cluster} be down until the rollout ends, which can block synchronous commits"
-        return "several instances on one Node's disks", (move, Remedy(text, window, Risk.SAFEGUARDS))
+        return "several instances on one Node's disks", (move_replica, Remedy(text, window, Risk.SAFEGUARDS))
     return None
 
 
@@ -99,6 +112,7 @@ def shortages(state: State) -> Iterator[Shortage]:
     for cluster in state.clusters:
         if cluster.hibernated:  # its instances are stopped on purpose
             continue
+
         instances = sorted(state.instances_of(cluster))
         down = [instance.name for instance in instances if not state.serves(instance)]
         alive = len(instances) - len(down)

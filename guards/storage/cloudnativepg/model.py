@@ -26,15 +26,18 @@ class Instance(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
+    """A PostgreSQL Cluster of CloudNativePG."""
+
     namespace: str
     name: str
     uid: str
     instances: int
+    """The number of instances that the spec asks for."""
     hibernated: bool
     guards_primary: bool
     """Whether the operator keeps a PodDisruptionBudget that lets no primary be evicted."""
     guards_replicas: bool
-    """Whether it keeps another one, which lets only one replica be down."""
+    """Whether the operator keeps a PodDisruptionBudget that lets only one replica be down."""
     primary: str
     target: str
     """The instance that is to be primary, or `pending` during a failover."""
@@ -56,7 +59,8 @@ class Cluster:
 
     def patch(self, **spec: object) -> str:
         """Return the command that sets these fields of its spec."""
-        return f"{self.kubectl('patch')} --type=merge -p '{json.dumps({'spec': spec}, separators=(',', ':'))}'"
+        merge_patch = json.dumps({"spec": spec}, separators=(",", ":"))
+        return f"{self.kubectl('patch')} --type=merge -p '{merge_patch}'"
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -70,6 +74,7 @@ class Part:
     name: str
     uid: str
     version: str
+    """The object's resourceVersion."""
     deleting: bool
     owner: str
     """The UID of the Cluster that controls it."""
@@ -80,6 +85,8 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Pod:
+    """The pod of a PostgreSQL instance."""
+
     part: Part
     node: str
     ready: bool
@@ -93,7 +100,10 @@ class Pod:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class State:
+    """CloudNativePG's objects in the workload cluster, as read at one moment."""
+
     now: datetime
+    """The time on the clock of the workload cluster's API server."""
     clusters: tuple[Cluster, ...]
     claims: tuple[Part, ...]
     pods: Mapping[Instance, Pod]

@@ -1,9 +1,9 @@
-"""Read CloudNativePG's objects."""
+"""Read CloudNativePG's Clusters, and the pods, claims and Jobs of their instances, into the types of `model`."""
 
 from collections.abc import Iterable
 from datetime import datetime
 
-from guards.kube.access import CLAIM, Kind
+from guards.kube.access import ANY_LABELS, CLAIM, Kind
 from guards.kube.api.client import Client
 from guards.kube.fields import (
     annotation,
@@ -36,9 +36,9 @@ def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
     The pods are read before the claims. In the other order, an instance that is created between the two requests would
     appear as a pod without claims, and could be mistaken for the remains of a destroyed instance.
     """
-    pods = [pod for pod in reader.list(POD, namespace, INSTANCE_LABEL, _pod) if pod]
+    pods = [pod for pod in reader.list(POD, namespace, INSTANCE_LABEL, _parse_pod) if pod]
     claims = parts(reader, CLAIM, namespace)
-    clusters = reader.list(CLUSTER, namespace, "", _cluster)
+    clusters = reader.list(CLUSTER, namespace, ANY_LABELS, _parse_cluster)
     return State(
         now=reader.now() + reader.server_ahead(),
         clusters=tuple(clusters),
@@ -50,14 +50,15 @@ def read_state(reader: Client, namespace: str, nodes: Iterable[Node]) -> State:
 
 def parts(reader: Client, kind: Kind, namespace: str) -> list[Part]:
     """Return the objects of this kind that belong to a PostgreSQL instance."""
-    return [part for part in reader.list(kind, namespace, INSTANCE_LABEL, _part) if part]
+    return [part for part in reader.list(kind, namespace, INSTANCE_LABEL, _parse_instance_object) if part]
 
 
-def _part(item: Object) -> Part | None:
-    """Return None for an object that no Cluster controls, such as a detached claim or the pod of a Job."""
+def _parse_instance_object(item: Object) -> Part | None:
+    """Parse a claim, pod or Job. Return None if no Cluster controls it, as for a detached claim or a Job's pod."""
     owner = controller(item) or {}
     if text(owner, "kind") != CLUSTER.name or not text(owner, "apiVersion").startswith(f"{GROUP}/"):
         return None
+
     namespace = required(item, "metadata", "namespace")
     return Part(
         instance=Instance(namespace, required(owner, "name"), label(item, INSTANCE_LABEL) or ""),
@@ -69,10 +70,11 @@ def _part(item: Object) -> Part | None:
     )
 
 
-def _pod(item: Object) -> Pod | None:
-    part = _part(item)
+def _parse_pod(item: Object) -> Pod | None:
+    part = _parse_instance_object(item)
     if part is None:
         return None
+
     container = _running_container(item)
     needs_budget = not part.deleting and text(item, "status", "phase") not in ("Pending", "Succeeded", "Failed")
     return Pod(
@@ -97,18 +99,22 @@ def _running_container(pod: Object) -> Object | None:
 
 
 def _starting_since(container: Object | None) -> datetime | None:
+    """Return when the container began to run, if it has not passed its startup probe yet."""
     if container is not None and container.get("started") is False:
         return instant(container, "state", "running", "startedAt")
     return None
 
 
-def _cluster(item: Object) -> Cluster:
-    reported = mapping(item, "status", "instancesReportedState")
+def _parse_cluster(item: Object) -> Cluster:
+    reported_states = mapping(item, "status", "instancesReportedState")
     instances = replicas(item, "spec", "instances")
+
+    # The PodDisruptionBudgets are not read. These are the conditions under which the operator creates them.
     has_budgets = at(item, "spec", "enablePDB") is not False
-    in_maintenance = _in_maintenance(item)
+    in_maintenance = _is_in_maintenance(item)
     guards_primary = has_budgets and not (in_maintenance and instances == 1)
     guards_replicas = has_budgets and not in_maintenance and instances >= 3
+
     return Cluster(
         namespace=required(item, "metadata", "namespace"),
         name=required(item, "metadata", "name"),
@@ -120,11 +126,11 @@ def _cluster(item: Object) -> Cluster:
         primary=text(item, "status", "currentPrimary"),
         target=text(item, "status", "targetPrimary"),
         switching=text(item, "status", "phase") in ("Switchover in progress", "Failing over"),
-        answering=frozenset(name for name in reported if whole(reported, name, "timeLineID")),
+        answering=frozenset(name for name in reported_states if whole(reported_states, name, "timeLineID")),
     )
 
 
-def _in_maintenance(cluster: Object) -> bool:
+def _is_in_maintenance(cluster: Object) -> bool:
     """Return whether a maintenance window is in progress that reuses the claims. No other window lifts a budget."""
     window = mapping(cluster, "spec", "nodeMaintenanceWindow")
     return flag(window, "inProgress") and window.get("reusePVC") is not False

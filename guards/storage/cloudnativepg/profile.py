@@ -10,64 +10,82 @@ GROUP = "postgresql.cnpg.io"
 HIBERNATION = "cnpg.io/hibernation"
 """The annotation that requests hibernation, and the condition that confirms it."""
 
-_HIBERNATED = (
+_HIBERNATED_CEL = (
     f"has(object.metadata.annotations) && '{HIBERNATION}' in object.metadata.annotations"
     f" && object.metadata.annotations['{HIBERNATION}'] == 'on' && has(object.status.conditions)"
     f" && object.status.conditions.exists(c, c.type == '{HIBERNATION}' && c.status == 'True')"
 )
-_HEALTHY = (
+_HEALTHY_CEL = (
     "object.status.phase == 'Cluster in healthy state' && has(object.status.readyInstances)"
     " && object.status.readyInstances == object.spec.instances"
     " && object.status.currentPrimary == object.status.targetPrimary"
     # Reading this field makes a failure name each instance that is not Ready.
     " && (!has(object.status.instancesStatus) || object.status.instancesStatus.all(state, state == 'healthy'))"
 )
-_EVERY_CLAIM = (
+
+_ALL_CLAIMS_WARNING = (
     "it can delete the claims of every namespace, and with them their data. To limit it, set the entry's namespace"
 )
-_EVERY_VOLUME = (
+_ALL_VOLUMES_WARNING = (
     "PersistentVolumes have no namespace, so it can delete those of any application. One that is bound goes only "
     "once its claim is deleted"
 )
 
 
 def profile(entry: Entry) -> Profile:
+    """Return what an entry `{kind: cloudnativepg}` under `storage` in rollout.yaml expands to."""
     wiped = entry.disks is Disks.WIPED
-    clusters = ObjectCheck(
-        f"{GROUP}/v1",
-        "Cluster",
-        "clusters",
-        f"({_HIBERNATED}) || ({_HEALTHY})",
+    clusters_check = ObjectCheck(
+        api_version=f"{GROUP}/v1",
+        kind="Cluster",
+        resource="clusters",
+        expression=f"({_HIBERNATED_CEL}) || ({_HEALTHY_CEL})",
         namespace=entry.namespace,
         secret=KUBECONFIGS,
         allow_empty=True,
     )
+
     if wiped:
-        after = Step("delete the wiped instances, and wait until new ones have their volumes", changes=True)
+        after_step = Step("delete the wiped instances, and wait until new ones have their volumes", changes=True)
     else:
-        after = Step("wait until the instances are Ready again")
-    reads: tuple[Grant, ...] = (*LOCAL_VOLUMES, Grant(GROUP, ("clusters",), ("list",), entry.namespace))
+        after_step = Step("wait until the instances are Ready again")
+
+    reads: tuple[Grant, ...] = (
+        *LOCAL_VOLUMES,
+        Grant(group=GROUP, resources=("clusters",), verbs=("list",), namespace=entry.namespace),
+    )
     if entry.namespace:
-        reads += (Grant("", ("namespaces",), ("get",), names=(entry.namespace,)),)
+        reads += (Grant(group="", resources=("namespaces",), verbs=("get",), names=(entry.namespace,)),)
     if wiped:
-        reads += (*HEARTBEATS, Grant("batch", ("jobs",), ("list",), entry.namespace))
+        reads += (*HEARTBEATS, Grant(group="batch", resources=("jobs",), verbs=("list",), namespace=entry.namespace))
+
     return Profile(
         # An instance on a broken machine fails the check until that machine is replaced. `last-copy` guards a repair.
-        checks=(Check("clusters", 30, clusters, skip_for_repair=True),),
-        steps={Phase.BEFORE_MACHINE: Step("record the instances on the Node's disks"), Phase.AFTER_MACHINE: after},
+        checks=(Check("clusters", stable_seconds=30, source=clusters_check, skip_for_repair=True),),
+        steps={Phase.BEFORE_MACHINE: Step("record the instances on the Node's disks"), Phase.AFTER_MACHINE: after_step},
         reads=reads,
-        changes=_deletions(entry.namespace) if wiped else (),
+        changes=_deletion_grants(entry.namespace) if wiped else (),
         without_drain="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
         manual="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )
 
 
-def _deletions(namespace: str) -> tuple[Grant, ...]:
-    """Return the permissions of `discard`. RBAC cannot select by label, and instance names are not known in advance."""
-    everywhere = "" if namespace else _EVERY_CLAIM
+def _deletion_grants(namespace: str) -> tuple[Grant, ...]:
+    """Return the permissions for deleting wiped instances.
+
+    They cover all objects of each kind, because RBAC cannot select by label, and the names of the instances are not
+    known in advance.
+    """
+    warning = "" if namespace else _ALL_CLAIMS_WARNING
     return (
-        Grant("", ("persistentvolumeclaims", "pods"), ("delete",), namespace, amounts_to_admin=everywhere),
-        Grant("batch", ("jobs",), ("delete",), namespace),
-        Grant("", ("persistentvolumes",), ("delete",), amounts_to_admin=_EVERY_VOLUME),
+        Grant(
+            group="",
+            resources=("persistentvolumeclaims", "pods"),
+            verbs=("delete",),
+            namespace=namespace,
+            amounts_to_admin=warning,
+        ),
+        Grant(group="batch", resources=("jobs",), verbs=("delete",), namespace=namespace),
+        Grant(group="", resources=("persistentvolumes",), verbs=("delete",), amounts_to_admin=_ALL_VOLUMES_WARNING),
     )

@@ -23,6 +23,7 @@ def instances_on(node: str, state: State, volumes: Iterable[LocalVolume]) -> lis
     """Return the instances that have a volume on this Node's disks."""
     volume_of_claim = {local.volume.claim_uid: local.volume.uid for local in volumes if local.node == node}
     instances = {claim.instance for claim in state.claims if claim.uid in volume_of_claim}
+
     records = []
     for instance in sorted(instances):
         claim_uids = tuple(claim.uid for claim in state.claims_of(instance))
@@ -40,17 +41,18 @@ def _unrecorded_claims(state: State, recorded: Recorded) -> list[Part]:
     return [claim for claim in state.claims_of(recorded.instance) if claim.uid not in recorded.claims]
 
 
-def surviving_primary(state: State, recorded: Recorded, lost: Collection[Recorded]) -> Pod:
+def surviving_primary(state: State, recorded: Recorded, lost_instances: Collection[Recorded]) -> Pod:
     """Return the pod of the primary that has the data of a dead instance. Raise Refused without that evidence.
 
-    `recorded` has intact claims. `lost` is everything that was recorded on its machine.
+    `recorded` has intact claims. `lost_instances` is everything that was recorded on its machine.
     """
     instance = recorded.instance
     cluster = state.cluster_of(intact_claims(state, recorded)[0])
     if cluster is None:
         raise Refused(f"the Cluster of PostgreSQL instance {instance} no longer exists. Delete its claims yourself")
+
     _require_dead(state, cluster, instance)
-    _require_primary_elsewhere(state, cluster, instance, lost)
+    _require_primary_elsewhere(state, cluster, instance, lost_instances)
     if unrecorded := _unrecorded_claims(state, recorded):
         raise Refused(
             f"claim {unrecorded[0]} of PostgreSQL instance {instance} was not recorded. "
@@ -60,6 +62,7 @@ def surviving_primary(state: State, recorded: Recorded, lost: Collection[Recorde
 
 
 def _require_dead(state: State, cluster: Cluster, instance: Instance) -> None:
+    """Raise Refused if PostgreSQL still runs, or may run, on the instance's old volumes."""
     if state.serves(instance):
         raise Refused(
             f"PostgreSQL instance {instance} is Ready on its old volumes, so they were not wiped. "
@@ -72,7 +75,10 @@ def _require_dead(state: State, cluster: Cluster, instance: Instance) -> None:
         )
 
 
-def _require_primary_elsewhere(state: State, cluster: Cluster, instance: Instance, lost: Collection[Recorded]) -> None:
+def _require_primary_elsewhere(
+    state: State, cluster: Cluster, instance: Instance, lost_instances: Collection[Recorded]
+) -> None:
+    """Raise Refused unless the Cluster has a stable, Ready primary that was not on the wiped machine."""
     describe = cluster.kubectl("describe")
     if instance.name in (cluster.primary, cluster.target):
         raise Refused(
@@ -81,9 +87,10 @@ def _require_primary_elsewhere(state: State, cluster: Cluster, instance: Instanc
         )
     if cluster.is_changing_primary:
         raise Refused(f"PostgreSQL Cluster {cluster} is changing its primary; see: {describe}")
+
     # A primary that was on the same machine is no evidence, even if its pod is reported as Ready.
     primary_claims = {claim.uid for claim in state.claims_of(cluster.primary_instance)}
-    was_on_the_machine = any(primary_claims.intersection(recorded.claims) for recorded in lost)
+    was_on_the_machine = any(primary_claims.intersection(recorded.claims) for recorded in lost_instances)
     if not state.serves(cluster.primary_instance) or was_on_the_machine:
         raise Refused(f"PostgreSQL Cluster {cluster} has no Ready primary on another Node's disks; see: {describe}")
 
@@ -115,6 +122,7 @@ def dead_pod(state: State, recorded: Recorded) -> Part | None:
         return None
     if _unrecorded_claims(state, recorded):  # a newer instance has taken the name
         return None
+
     cluster = state.cluster_of(pod.part)
     is_primary = cluster is not None and instance.name in (cluster.primary, cluster.target)
     if pod.ready or is_primary:  # someone else has deleted its claims, and only the pod keeps them
@@ -128,6 +136,7 @@ def dead_volumes(recorded: Recorded, volumes: Iterable[Volume]) -> list[Volume]:
     for volume in volumes:
         if volume.uid not in recorded.volumes or volume.deleting:
             continue
+
         has_old_claim = volume.claim_uid in recorded.claims
         if volume.bound and has_old_claim:
             raise Refused(
@@ -147,6 +156,7 @@ def require_return(state: State, recorded: Recorded) -> None:
     cluster = state.cluster_of(claims[0])
     if cluster is None or cluster.hibernated:  # nothing will start the instance
         return
+
     instance = recorded.instance
     if not state.serves(instance):
         raise Refused(

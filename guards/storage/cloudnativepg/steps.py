@@ -10,7 +10,7 @@ from datetime import datetime
 
 from pydantic import TypeAdapter, ValidationError
 
-from guards.kube.access import CLAIM, LEASE, Kind
+from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.errors import Conflict, NotFound
 from guards.kube.fields import instant, required
 from guards.kube.ports import Object
@@ -22,24 +22,24 @@ from guards.storage.steps import Action, Call, Record, Refused
 from guards.storage.unguarded.reading import volumes_on_disks
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_node, read_volume
 
-_RECORDED = TypeAdapter(list[Recorded])
-_POLL_SECONDS, _POLLS = 2, 8
-"""The seconds between two reads of the Node Leases, and their number. A kubelet renews its Lease every 10 s.
-
-The wait for a silent Node must leave time to act on the evidence about the other Clusters.
-"""
+_RECORD_SCHEMA = TypeAdapter(list[Recorded])
+_POLL_SECONDS = 2
+"""The pause between two reads of the Node Leases. A kubelet renews its Lease every 10 s."""
+_MAX_POLLS = 8
+"""Limits the wait for a dead Node, so that the step still has time to delete the instances of other Clusters."""
 
 
 def record(call: Call) -> Record:
+    """Return the PostgreSQL instances that have a volume on the machine's disks, as JSON values."""
     volumes = volumes_on_disks(call.reader)
-    instances = rules.instances_on(call.values["node"], _state(call), volumes)
+    instances = rules.instances_on(call.values["node"], _read_state(call), volumes)
     if not instances:
         return {}
-    return {"instances": _RECORDED.dump_python(instances, mode="json")}
+    return {"instances": _RECORD_SCHEMA.dump_python(instances, mode="json")}
 
 
 def describe(record: Record) -> str:
-    names = ", ".join(str(recorded.instance) for recorded in _recorded(record))
+    names = ", ".join(str(recorded.instance) for recorded in _parse_record(record))
     return f"the instances {names} with their volumes"
 
 
@@ -48,7 +48,7 @@ def prepare(call: Call, record: Record) -> list[Action]:
 
 
 def prompt(call: Call, record: Record) -> list[Action]:
-    return []  # its controllers keep reconciling
+    return []  # the operator keeps reconciling by itself
 
 
 def release(call: Call, record: Record | None) -> list[Action]:
@@ -56,86 +56,96 @@ def release(call: Call, record: Record | None) -> list[Action]:
 
 
 def await_return(call: Call, record: Record) -> None:
-    state = _state(call)
-    for recorded in _recorded(record):
+    """Raise Refused until each recorded instance is Ready again."""
+    state = _read_state(call)
+    for recorded in _parse_record(record):
         rules.require_return(state, recorded)
 
 
 def capacity(call: Call, record: Record) -> list[Capacity]:
-    return list(successor.capacities(_state(call), _recorded(record), call.reader.list(VOLUME, "", "", read_volume)))
+    """Count, for each affected Cluster, the instances that have their volumes."""
+    state = _read_state(call)
+    lost_instances = _parse_record(record)
+    volumes = call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
+    return list(successor.capacities(state, lost_instances, volumes))
 
 
 def discard(call: Call, record: Record) -> list[Action]:
     """Return the next deletions for the recorded instances."""
-    lost = _recorded(record)
-    state = _state(call)
+    lost_instances = _parse_record(record)
+    state = _read_state(call)
     live_nodes: set[str] = set()
-    if primary_nodes := _nodes_of_primaries(state, lost):
+    if primary_nodes := _nodes_of_primaries(state, lost_instances):
         # A Node that has just died is still reported as Ready, and so is the primary on it.
         live_nodes = _nodes_with_heartbeat(call, primary_nodes)
-        state = _state(call)  # it may have changed during that wait
+        state = _read_state(call)  # it may have changed during that wait
 
     actions: list[Action] = []
     refusals: list[Refused] = []
-    for recorded in lost:
+    for recorded in lost_instances:
         try:
-            deletions = list(_deletions(call, state, recorded, lost, live_nodes))
+            deletions = list(_plan_deletions(call, state, recorded, lost_instances, live_nodes))
         except Refused as refusal:
             refusals.append(refusal)
         else:
             actions += deletions
+
     if refusals and not actions:  # one Cluster's trouble must not keep the others from healing
         raise Refused(". ".join(map(str, refusals)), final=all(refusal.final for refusal in refusals))
     return actions
 
 
-def _nodes_of_primaries(state: State, lost: Collection[Recorded]) -> set[str]:
+def _nodes_of_primaries(state: State, lost_instances: Collection[Recorded]) -> set[str]:
     """Return the Nodes of the primaries on which the deletion of a claim would rely."""
     nodes = set()
-    for recorded in lost:
+    for recorded in lost_instances:
         if rules.intact_claims(state, recorded):
-            with suppress(Refused):  # `_deletions` raises it again
-                nodes.add(rules.surviving_primary(state, recorded, lost).node)
+            with suppress(Refused):  # `_plan_deletions` raises it again
+                nodes.add(rules.surviving_primary(state, recorded, lost_instances).node)
     return nodes
 
 
-def _deletions(
-    call: Call, state: State, recorded: Recorded, lost: Collection[Recorded], live_nodes: Collection[str]
+def _plan_deletions(
+    call: Call, state: State, recorded: Recorded, lost_instances: Collection[Recorded], live_nodes: Collection[str]
 ) -> Iterator[Action]:
     """Yield the next deletions: Jobs, claims and the pod, then the volumes that the claims have released."""
     instance = recorded.instance
     claims = rules.intact_claims(state, recorded)
     if claims:
-        primary = rules.surviving_primary(state, recorded, lost)
+        primary = rules.surviving_primary(state, recorded, lost_instances)
         if primary.node not in live_nodes:
             raise Refused(
                 f"Node {primary.node} of the primary {primary.part} sends no heartbeat, so the data of {instance} may "
                 f"exist nowhere else; see: kubectl describe node {primary.node}"
             )
+
         for job in parts(call.reader, JOB, instance.namespace):
             if job.instance == instance and not job.deleting:
-                yield _deletion(call, JOB, job)
+                yield _delete_action(call, JOB, job)
         for claim in claims:  # before the pod, or the operator would recreate it
-            yield _deletion(call, CLAIM, claim)
+            yield _delete_action(call, CLAIM, claim)
+
     pod = rules.dead_pod(state, recorded)
     if pod:
-        yield _deletion(call, POD, pod)
+        yield _delete_action(call, POD, pod)
     if not claims and not pod:
-        yield from _volume_deletions(call, state, recorded)
+        yield from _plan_volume_deletions(call, state, recorded)
 
 
-def _volume_deletions(call: Call, state: State, recorded: Recorded) -> Iterator[Action]:
+def _plan_volume_deletions(call: Call, state: State, recorded: Recorded) -> Iterator[Action]:
+    """Yield the deletions of the instance's PersistentVolumes. Raise Refused until its claims are gone."""
     for claim in state.claims:
         if claim.uid in recorded.claims:
             raise Refused(
                 f"claim {claim} is still being deleted; see what uses it: "
                 f"kubectl -n {recorded.instance.namespace} describe pvc {claim.name}"
             )
-    for volume in rules.dead_volumes(recorded, call.reader.list(VOLUME, "", "", read_volume)):
-        yield _deletion(call, VOLUME, volume)
+    for volume in rules.dead_volumes(recorded, call.reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)):
+        yield _delete_action(call, VOLUME, volume)
 
 
-def _deletion(call: Call, kind: Kind, item: Part | Volume) -> Action:
+def _delete_action(call: Call, kind: Kind, item: Part | Volume) -> Action:
+    """Return the action that deletes an object, unless the object has changed since it was read."""
     namespace = item.instance.namespace if isinstance(item, Part) else ""
     subject = f"{kind} {item if namespace else item.name}"
 
@@ -149,30 +159,33 @@ def _deletion(call: Call, kind: Kind, item: Part | Volume) -> Action:
     return Action(f"delete {subject}", apply)
 
 
-def _nodes_with_heartbeat(call: Call, awaited: set[str]) -> set[str]:
-    """Return the Nodes that are seen to renew their Leases. That depends on no Node's clock."""
-    first_renewals = dict(call.reader.list(LEASE, "kube-node-lease", "", _renewal))
+def _nodes_with_heartbeat(call: Call, awaited_nodes: set[str]) -> set[str]:
+    """Watch the Node Leases until all `awaited_nodes` have renewed theirs, and return the Nodes that did so in time.
+
+    Timestamps are only compared for equality, so a Node with a wrong clock does not affect the result.
+    """
+    first_renewals = dict(call.reader.list(LEASE, "kube-node-lease", ANY_LABELS, _parse_renewal))
     renewed = set()
-    for _ in range(_POLLS):
+    for _ in range(_MAX_POLLS):
         call.sleep(_POLL_SECONDS)
-        for node, renewed_at in call.reader.list(LEASE, "kube-node-lease", "", _renewal):
+        for node, renewed_at in call.reader.list(LEASE, "kube-node-lease", ANY_LABELS, _parse_renewal):
             if renewed_at and renewed_at != first_renewals.get(node):
                 renewed.add(node)
-        if awaited <= renewed:
+        if awaited_nodes <= renewed:
             break
     return renewed
 
 
-def _renewal(lease: Object) -> tuple[str, datetime | None]:
+def _parse_renewal(lease: Object) -> tuple[str, datetime | None]:
     return required(lease, "metadata", "name"), instant(lease, "spec", "renewTime")
 
 
-def _state(call: Call) -> State:
-    return read_state(call.reader, call.entry.namespace, call.reader.list(NODE, "", "", read_node))
+def _read_state(call: Call) -> State:
+    return read_state(call.reader, call.entry.namespace, call.reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node))
 
 
-def _recorded(record: Record) -> list[Recorded]:
+def _parse_record(record: Record) -> list[Recorded]:
     try:
-        return _RECORDED.validate_python(record.get("instances"))
+        return _RECORD_SCHEMA.validate_python(record.get("instances"))
     except ValidationError as error:
         raise Refused("the record of the machine's PostgreSQL instances is not valid", final=True) from error

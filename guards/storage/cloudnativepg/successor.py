@@ -18,39 +18,43 @@ def capacities(state: State, lost: Collection[Recorded], volumes: Iterable[Volum
     The new instance need not be Ready. Cloning its data can take hours, so the health check waits for that instead.
     """
     bound_claims = {volume.claim_uid for volume in volumes if volume.bound}
-    affected = {(recorded.instance.namespace, recorded.instance.cluster) for recorded in lost}
+    affected_clusters = {(recorded.instance.namespace, recorded.instance.cluster) for recorded in lost}
     for cluster in state.clusters:
-        if (cluster.namespace, cluster.name) in affected and not cluster.hibernated:
-            yield from _of_cluster(state, cluster, bound_claims)
+        if (cluster.namespace, cluster.name) in affected_clusters and not cluster.hibernated:
+            yield from _measure_cluster(state, cluster, bound_claims)
 
 
-def _of_cluster(state: State, cluster: Cluster, bound_claims: Collection[str]) -> Iterator[Capacity]:
+def _measure_cluster(state: State, cluster: Cluster, bound_claims: Collection[str]) -> Iterator[Capacity]:
+    """Yield how many of the Cluster's instances have all their volumes, unless one of those instances is down."""
     claims = [claim for claim in state.claims if claim.owner == cluster.uid]
-    unusable = [claim for claim in claims if claim.deleting or claim.uid not in bound_claims]
-    placed = state.instances_of(cluster) - {claim.instance for claim in unusable}
+    unusable_claims = [claim for claim in claims if claim.deleting or claim.uid not in bound_claims]
+    provisioned = state.instances_of(cluster) - {claim.instance for claim in unusable_claims}
+
     # The operator adds no instance while an existing one is down. That instance may have been on another wiped
     # machine, whose step has yet to destroy it, so waiting here could last for ever.
-    if not all(state.serves(instance) for instance in placed):
+    if not all(state.serves(instance) for instance in provisioned):
         return
+
     yield Capacity(
         unit=f"instances of PostgreSQL Cluster {cluster} with their volumes",
-        found=len(placed),
+        found=len(provisioned),
         wanted=cluster.instances,
-        causes=tuple(_causes(cluster, [claim.name for claim in unusable])),
+        causes=tuple(_shortage_remedies(cluster, [claim.name for claim in unusable_claims])),
         lowering=Remedy(
             f"if {cluster} is to have fewer instances, lower their number",
-            cluster.patch(instances=max(len(placed), 1)),
+            cluster.patch(instances=max(len(provisioned), 1)),
             Risk.SAFEGUARDS,
         ),
     )
 
 
-def _causes(cluster: Cluster, unbound: list[str]) -> Iterator[Remedy]:
+def _shortage_remedies(cluster: Cluster, unbound: list[str]) -> Iterator[Remedy]:
     """Yield how to investigate a missing instance. `unbound` names the claims that have no usable volume."""
     kubectl = f"kubectl -n {cluster.namespace}"
     if unbound:
         text = "see whether a volume is missing, because a static one must be created anew"
         yield inspection(text, f"{kubectl} describe pvc {' '.join(unbound)}")
+
         text = "see whether no Node fits the new instance's affinity, tolerations or requests"
         yield inspection(text, f"{kubectl} get events --field-selector reason=FailedScheduling")
     yield inspection("see what the operator waits for", cluster.kubectl("describe"))

@@ -1,4 +1,8 @@
-"""The claims that LINSTOR covers, and the volumes and settings that hold a machine."""
+"""Report to the preconditions where LINSTOR keeps its data, and which Nodes must not be removed.
+
+A Node is held if it has the last copy of a volume or snapshot (see `holds`), or if LINSTOR is configured so that the
+Node's replicas would never be rebuilt (see `setup`). This module reads the state, and combines both results.
+"""
 
 from pydantic import TypeAdapter
 
@@ -11,26 +15,48 @@ from guards.shared.storage import Entry
 from guards.storage.copies import Copies, Shortage
 from guards.storage.linstor import holds, setup
 
-_SNAPSHOTS = TypeAdapter(list[controller.SnapshotRow])
-_NOT_RESTORABLE = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNECT"})
+_SNAPSHOT_LIST_SCHEMA = TypeAdapter(list[controller.SnapshotRow])
+_UNRESTORABLE_FLAGS = frozenset({"DELETE", "FAILED_DEPLOYMENT", "FAILED_DISCONNECT"})
+"""LINSTOR's flags for a snapshot that is being deleted, or whose creation has failed."""
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
-    """Read LINSTOR's state, and return what the preconditions need to know. `holds` and `setup` decide."""
+    """Read LINSTOR's state, and return its claims, the holds on its Nodes, and its degraded volumes."""
     state = read_state(reader, entry.namespace)
     snapshots = read_snapshots(reader, state)
-    last = (*holds.volumes(state), *holds.snapshots(state, snapshots), *setup.obstacles(state, entry.disks))
-    degraded = [volume for volume in state.volumes if shortage(volume)]
+
+    node_holds = (
+        *holds.volumes(state),
+        *holds.snapshots(state, snapshots),
+        *setup.obstacles(state, entry.disks),
+    )
+    covered_claims = frozenset(volume.claim for volume in state.volumes if volume.claim)
+    data_nodes = frozenset(node.name for node in state.nodes.values() if node.pools)
+    warnings = setup.warnings(state, entry.disks, has_snapshots=bool(snapshots))
+
     return Copies(
-        covered=frozenset(volume.claim for volume in state.volumes if volume.claim),
-        data_nodes=frozenset(node.name for node in state.nodes.values() if node.pools),
-        last=last,
-        missing=tuple(Shortage(shortage(volume), holds.look_at(state, volume)) for volume in degraded),
-        warnings=tuple(setup.warnings(state, entry.disks, has_snapshots=bool(snapshots))),
+        covered=covered_claims,
+        data_nodes=data_nodes,
+        last=node_holds,
+        missing=_find_shortages(state),
+        warnings=tuple(warnings),
     )
 
 
+def _find_shortages(state: State) -> tuple[Shortage, ...]:
+    """Return a shortage for each volume that has fewer up-to-date copies than it should."""
+    shortages = []
+    for volume in state.volumes:
+        if description := shortage(volume):
+            shortages.append(Shortage(description, holds.look_at(state, volume)))
+    return tuple(shortages)
+
+
 def read_snapshots(reader: Client, state: State) -> list[controller.SnapshotRow]:
-    """Return the snapshots that can be restored. Empty if only LINSTOR's metrics can be read, which list none."""
-    listed = [] if state.from_metrics else controller.get(reader, state.namespace, "view/snapshots", _SNAPSHOTS)
-    return [snapshot for snapshot in listed if _NOT_RESTORABLE.isdisjoint(snapshot.flags)]
+    """Return the snapshots that can be restored."""
+    if state.from_metrics:
+        # With `apiTLS`, only LINSTOR's metrics can be read, and they list no snapshots. Each run warns of this gap.
+        return []
+
+    snapshots = controller.get(reader, state.namespace, "view/snapshots", _SNAPSHOT_LIST_SCHEMA)
+    return [snapshot for snapshot in snapshots if _UNRESTORABLE_FLAGS.isdisjoint(snapshot.flags)]

@@ -18,25 +18,27 @@ from guards.storage.linstor.copies import read_snapshots
 
 
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+    """Yield each volume and snapshot that has no good copy on a Node that stays."""
     state = read_state(reader, entry.namespace)
     for volume in state.volumes:
-        if not _survives(volume, wipe):
+        if not _survives_wipe(volume, wipe):
             text = f"{volume} has no up-to-date, connected copy on another Node"
-            yield LastCopy(wipe.node, volume.name, text, (holds.look_at(state, volume),))
-    staying = holds.working_nodes(state) - wipe.leaving
+            yield LastCopy(wipe.node, volume.name, text, remedies=(holds.look_at(state, volume),))
+
+    remaining_nodes = holds.working_nodes(state) - wipe.leaving
     for snapshot in read_snapshots(reader, state):
-        if staying.isdisjoint(snapshot.nodes):
+        if remaining_nodes.isdisjoint(snapshot.nodes):
             yield holds.last_snapshot(state, snapshot, wipe.node)
 
 
-def _survives(volume: Volume, wipe: Wipe) -> bool:
+def _survives_wipe(volume: Volume, wipe: Wipe) -> bool:
     """Return whether the volume's data is known to exist on a Node that is not wiped."""
     if not volume.replicated:  # its disks are not copies of each other
         return bool(volume.disks) and all(disk.node.name != wipe.node for disk in volume.disks)
-    return any(_has_the_data(copy, volume, wipe) for copy in volume.copies if copy.node.name not in wipe.leaving)
+    return any(_has_current_data(copy, volume, wipe) for copy in volume.copies if copy.node.name not in wipe.leaving)
 
 
-def _has_the_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
+def _has_current_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
     """Return whether a replica that DRBD reports as UpToDate really has the volume's current data.
 
     The state alone is no proof. A replica that is cut off from its peers stays UpToDate, and a new replica in a thin
@@ -44,14 +46,20 @@ def _has_the_data(copy: Replica, volume: Volume, wipe: Wipe) -> bool:
     """
     if wipe.node in copy.refused_peers:
         return False
-    older_peers = [peer for peer in volume.replicas if peer is not copy and not _is_new(peer, wipe)]
+
+    older_peers = [peer for peer in volume.replicas if peer is not copy and not _may_be_new(peer, wipe)]
     for peer in older_peers:
-        if peer.active and peer.node.is_live and not copy.is_connected_to(peer):
+        peer_works = peer.active and peer.node.is_live
+        if peer_works and not copy.is_connected_to(peer):
             return False
-    may_be_empty = _is_new(copy, wipe) and any(copy.node.pools[name].skips_first_sync for name in copy.pools)
-    if may_be_empty and copy.created_at is None:  # it may be the replacement of a replica whose only peer has failed
+
+    may_be_empty = _may_be_new(copy, wipe) and any(copy.node.pools[name].skips_first_sync for name in copy.pools)
+    if not may_be_empty:
+        return True
+    if copy.created_at is None:
+        # The copy's age is unknown. If another disk has failed, it may be a new copy that had no peer to sync from.
         return not _has_failed_disk(volume, wipe)
-    return not (may_be_empty and older_peers)  # without an older replica, the volume itself is new
+    return not older_peers  # without an older replica, the volume itself was created after the machine left
 
 
 def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
@@ -60,11 +68,12 @@ def _has_failed_disk(volume: Volume, wipe: Wipe) -> bool:
         if disk.node.name in wipe.leaving:
             continue
         usable_pools = {pool.name for pool in disk.node.pools.values() if pool.usable}
-        if not disk.node.is_live or "Diskless" in disk.disk_states or disk.pools - usable_pools:
+        has_lost_storage = "Diskless" in disk.disk_states or not disk.pools <= usable_pools
+        if not disk.node.is_live or has_lost_storage:
             return True
     return False
 
 
-def _is_new(replica: Replica, wipe: Wipe) -> bool:
+def _may_be_new(replica: Replica, wipe: Wipe) -> bool:
     """Return whether the replica may have been created after the machine left. Without a timestamp, it may have."""
     return replica.created_at is None or replica.created_at >= wipe.departed_at

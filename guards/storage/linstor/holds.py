@@ -19,44 +19,44 @@ TIME_TO_CONNECT = timedelta(minutes=5)
 
 The margin allows for a failure that Kubernetes has noticed late.
 """
-_NO_USABLE_DATA = frozenset({"Inconsistent", "Diskless"})
+_STATES_WITHOUT_DATA = frozenset({"Inconsistent", "Diskless"})
 
 
 def volumes(state: State) -> Iterator[LastCopy]:
     """Yield a hold for each volume and Node whose removal could lose that volume's data."""
     for volume in state.volumes:
         if not volume.replicas:
-            yield from _unknown_place(state, volume)
+            yield from _hold_all_storage_nodes(state, volume)
         for replica in volume.replicas:
-            if hold := _hold(state, volume, replica):
+            if hold := _find_replica_hold(state, volume, replica):
                 yield hold
 
 
 def snapshots(state: State, rows: Iterable[SnapshotRow]) -> Iterator[LastCopy]:
     """Yield the last copy of each snapshot. A rebuilt replica does not get the snapshots of its predecessor."""
-    usable = working_nodes(state)
+    usable_nodes = working_nodes(state)
     for snapshot in rows:
         for node_name in snapshot.nodes:
-            if usable.isdisjoint(set(snapshot.nodes) - {node_name}):
+            if usable_nodes.isdisjoint(set(snapshot.nodes) - {node_name}):
                 yield last_snapshot(state, snapshot, node_name)
 
 
 def working_nodes(state: State) -> set[str]:
     """Return the names of the live nodes that have storage pools, all of which are usable."""
-    usable = set()
+    usable_nodes = set()
     for node in state.nodes.values():
         if node.is_live and node.pools and all(pool.usable for pool in node.pools.values()):
-            usable.add(node.name)
-    return usable
+            usable_nodes.add(node.name)
+    return usable_nodes
 
 
 def last_snapshot(state: State, snapshot: SnapshotRow, node: str) -> LastCopy:
+    """Return the hold on a Node that has the last copy of a snapshot."""
     name = f"{snapshot.resource_name}/{snapshot.name}"
     fix = safe(f"back up snapshot {name}, and then delete it")
-    look = inspection(
-        f"find the copies of snapshot {name}", state.command(f"snapshot list -r {snapshot.resource_name}")
-    )
-    return LastCopy(node, name, f"LINSTOR snapshot {name} is on no other working Node", (look, fix))
+    list_command = state.command(f"snapshot list -r {snapshot.resource_name}")
+    inspect = inspection(f"find the copies of snapshot {name}", list_command)
+    return LastCopy(node, name, f"LINSTOR snapshot {name} is on no other working Node", remedies=(inspect, fix))
 
 
 def look_at(state: State, volume: Volume) -> Remedy:
@@ -65,11 +65,12 @@ def look_at(state: State, volume: Volume) -> Remedy:
 
 def raise_count(state: State, volume: Volume, count: int) -> Remedy:
     """Return the remedy that gives every volume of this volume's resource group `count` replicas."""
-    first = []
-    if state.from_metrics:  # a run cannot see the group's count, and the parameters of a class are immutable
-        first.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
-    raising = state.command(f"resource-group modify {volume.group} --place-count {count}")
-    return safe(f"give the volumes of resource group {volume.group} {count} replicas", raising, *first)
+    first_steps = []
+    if state.from_metrics:
+        # The metrics omit the group's count, so a run takes it from the StorageClass, whose parameters are immutable.
+        first_steps.append(Step(f"create the StorageClass of {volume} again, with placementCount {count}"))
+    modify_command = state.command(f"resource-group modify {volume.group} --place-count {count}")
+    return safe(f"give the volumes of resource group {volume.group} {count} replicas", modify_command, *first_steps)
 
 
 def _has_another_copy(volume: Volume, replica: Replica) -> bool:
@@ -87,12 +88,14 @@ def _has_the_data_of(replica: Replica, copy: Replica, volume: Volume) -> bool:
     """
     if copy.is_connected_to(replica):
         return True
-    has_no_data = bool(replica.disk_states) and replica.disk_states <= _NO_USABLE_DATA
+
+    has_no_data = bool(replica.disk_states) and replica.disk_states <= _STATES_WITHOUT_DATA
     is_up = replica.node.ready or replica.node.online
     if is_up and replica.active and not has_no_data:
         return False  # it may be taking writes that the copy lacks
     if replica.node.name in copy.refused_peers and not has_no_data:
         return False  # after a split brain, each side has writes of its own
+
     # The replica is dead, inactive or empty. Requiring a connection to it would block the repair of its machine, so
     # the copy only has to be connected to the replicas that work.
     if _is_cut_off(copy, volume, apart_from=replica):
@@ -123,25 +126,29 @@ def _had_time_to_connect(copy: Replica, replica: Replica) -> bool:
     return max(copy.created_at, registered_at) + TIME_TO_CONNECT <= down_since
 
 
-def _hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:
+def _find_replica_hold(state: State, volume: Volume, replica: Replica) -> LastCopy | None:
+    """Return a hold on the replica's Node, or None if the volume survives that Node's removal."""
     node = replica.node
     # Piraeus deletes the volumes that are attached to the Node, and that needs no disk there.
     if volume.deleted_by_evacuation and node.satellite and node.satellite.policy == "Evacuate":
         text = f"Piraeus deletes {volume} and its claim when it evacuates a Node on which it is attached"
         fix = safe(f"remove {EVACUATION_ACTION} from the PersistentVolume or resource group of {volume}")
-        return LastCopy(node.name, volume.name, text, (fix,))
+        return LastCopy(node.name, volume.name, text, remedies=(fix,))
+
     if not replica.has_disk or _has_another_copy(volume, replica):
         return None
     if not volume.replicated:
         fix = safe(f"move the data of {volume} to a volume whose StorageClass uses DRBD")
-        return LastCopy(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", (fix,))
+        return LastCopy(node.name, volume.name, f"{volume} does not use DRBD, so it has no other copy", remedies=(fix,))
+
     text = f"{volume} has no up-to-date, connected copy on another Node"
-    if len(volume.disks) > 1 or volume.wanted > 1 or volume.count_unknown:
-        return LastCopy(node.name, volume.name, text, (look_at(state, volume),))
-    return LastCopy(node.name, volume.name, text, (raise_count(state, volume, 2),))
+    may_have_several_replicas = len(volume.disks) > 1 or volume.wanted > 1 or volume.count_unknown
+    if may_have_several_replicas:
+        return LastCopy(node.name, volume.name, text, remedies=(look_at(state, volume),))
+    return LastCopy(node.name, volume.name, text, remedies=(raise_count(state, volume, count=2),))
 
 
-def _unknown_place(state: State, volume: Volume) -> Iterator[LastCopy]:
+def _hold_all_storage_nodes(state: State, volume: Volume) -> Iterator[LastCopy]:
     """Hold every node with disks for a volume of which LINSTOR lists no replica.
 
     LINSTOR omits the replicas to which it denies access, so the data may be on any of those nodes.
@@ -150,6 +157,7 @@ def _unknown_place(state: State, volume: Volume) -> Iterator[LastCopy]:
     fix = Remedy(f"if {volume} is lost or unused, delete its PersistentVolume")
     waivers = f"last-copy/{volume.name} and {MISSING_VOLUME}{volume.name}"
     waive = Remedy(f"if {volume} may be lost but its PersistentVolume must stay, add {waivers} to preconditions.waive")
+
     for node in state.nodes.values():
         if node.pools:
-            yield LastCopy(node.name, volume.name, text, (look_at(state, volume), fix, waive))
+            yield LastCopy(node.name, volume.name, text, remedies=(look_at(state, volume), fix, waive))

@@ -6,27 +6,38 @@ from guards.shared.storage import Entry
 from guards.shared.workload_access import KUBECONFIGS, Grant
 from guards.storage.profile import Profile, Step
 
-_SECRETS = (
+_PROXY_ACCESS_WARNING = (
     "it cannot change LINSTOR, but without apiTLS it can read all of its API, which includes DRBD's shared secrets "
     "and a dump of LINSTOR's database"
 )
 
 
 def profile(entry: Entry) -> Profile:
+    """Return what an entry `{kind: linstor}` under `storage` in rollout.yaml expands to."""
+    # A dead machine fails this check until it is replaced, so a repair skips the check. The precondition `last-copy`
+    # still holds a dead machine that has the only copy of some data.
+    source = LinstorCheck(entry.namespace, KUBECONFIGS)
+    volumes_check = Check("volumes", stable_seconds=60, source=source, skip_for_repair=True)
     return Profile(
-        # A dead machine fails the check until it is replaced. `last-copy` still holds one that has needed data.
-        checks=(Check("volumes", 60, LinstorCheck(entry.namespace, KUBECONFIGS), skip_for_repair=True),),
+        checks=(volumes_check,),
         steps={
             Phase.BEFORE_MACHINE: Step("record the Node's storage pools"),
             Phase.AFTER_MACHINE: Step("wait for those storage pools on the successor"),
         },
         reads=(
-            Grant("", ("services/proxy",), ("get",), entry.namespace, (LINSTOR_SERVICE,), amounts_to_admin=_SECRETS),
-            Grant("piraeus.io", ("linstorsatellites",), ("list",)),
-            Grant("", ("nodes", "persistentvolumes"), ("list",)),
+            Grant(
+                group="",
+                resources=("services/proxy",),
+                verbs=("get",),
+                namespace=entry.namespace,
+                names=(LINSTOR_SERVICE,),
+                amounts_to_admin=_PROXY_ACCESS_WARNING,
+            ),
+            Grant(group="piraeus.io", resources=("linstorsatellites",), verbs=("list",)),
+            Grant(group="", resources=("nodes", "persistentvolumes"), verbs=("list",)),
             # Only `apiTLS` needs these two.
-            Grant("storage.k8s.io", ("storageclasses",), ("list",), advisory=True),
-            Grant("piraeus.io", ("linstorclusters",), ("list",), advisory=True),
+            Grant(group="storage.k8s.io", resources=("storageclasses",), verbs=("list",), advisory=True),
+            Grant(group="piraeus.io", resources=("linstorclusters",), verbs=("list",), advisory=True),
         ),
         manual="check that `linstor storage-pool list` shows the old Node's pools on the successor, and that "
         "`linstor node list` shows no offline node",

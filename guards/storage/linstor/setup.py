@@ -33,16 +33,17 @@ _CONFIGURATION = "the LinstorSatelliteConfiguration"
 def obstacles(state: State, disks: Disks) -> Iterator[LastCopy]:
     """Yield a hold for each Node whose replacement could not finish under its deletion policy."""
     for node in state.nodes.values():
-        yield from _of_node(node, disks)
-    moved: dict[str, Counter[tuple[str, str]]] = defaultdict(Counter)  # by the node that is evacuated
+        yield from _check_node(node, disks)
+
+    reserved_kib: dict[str, Counter[tuple[str, str]]] = defaultdict(Counter)  # by the node that is evacuated
     for volume in state.volumes:
         for replica in volume.disks:
             if volume.count_unknown:
-                yield _unknown_count(state, volume, replica)
-            elif _policy(replica.node) == "Delete":
-                yield from _not_rebuilt(state, volume, replica)
-            elif _policy(replica.node) == "Evacuate":
-                yield from _not_evacuated(state, volume, replica, moved[replica.node.name])
+                yield _unknown_count_hold(state, volume, replica)
+            elif _deletion_policy(replica.node) == "Delete":
+                yield from _check_rebuild(state, volume, replica)
+            elif _deletion_policy(replica.node) == "Evacuate":
+                yield from _check_evacuation(state, volume, replica, reserved_kib[replica.node.name])
 
 
 def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
@@ -50,18 +51,21 @@ def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tup
     if state.from_metrics:
         unseen = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
         yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unseen}"
-    policies = {_policy(node) for node in state.nodes.values() if node.pools and node.in_kubernetes}
+
+    policies = {_deletion_policy(node) for node in state.nodes.values() if node.pools and node.in_kubernetes}
     if "Retain" in policies:
         yield "linstor/node-names", "with deletionPolicy Retain, each successor must get its predecessor's Node name"
     if "Delete" in policies:
         causes = "is deleted, gets a NoExecute taint that is not tolerated, or leaves the satellites' node selector"
         text = f"with deletionPolicy Delete, Piraeus drops the replicas of a Node that {causes}, also outside a run"
         yield "linstor/deleted-nodes", text
+
     # With that policy, only balancing replaces a dropped replica.
     if "Delete" in policies and state.balancing_delay > LONG_DELAY:
         delay = format_duration(timedelta(seconds=state.balancing_delay))
         fix = "lower the controller's BalanceResourcesInterval and BalanceResourcesGracePeriod"
         yield "linstor/balancing-periods", f"LINSTOR may start each rebuild {delay} late; {fix}"
+
     if disks is Disks.WIPED and any(map(_may_skip_a_sync, state.volumes)):
         text = "LINSTOR skips the full first sync of a replica in a thin or ZFS pool"
         yield "linstor/first-sync", f"{text}; to copy every block, set DrbdOptions/ForceInitialSync"
@@ -70,27 +74,28 @@ def warnings(state: State, disks: Disks, *, has_snapshots: bool) -> Iterator[tup
         yield "linstor/snapshots", text
 
 
-def _of_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
+def _check_node(node: Node, disks: Disks) -> Iterator[LastCopy]:
     """Yield the obstacles that follow from a node's satellite and pools, whichever volumes it has."""
-    if _policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
-        yield _on_a_talos_control_plane(node, disks)
-    if _policy(node) == "Evacuate" and not node.is_live:
+    if _deletion_policy(node) == "Evacuate":  # Piraeus hooks the Machine even if the satellite has no pool
+        yield _talos_control_plane_hold(node, disks)
+    if _deletion_policy(node) == "Evacuate" and not node.is_live:
         text = f"Piraeus evacuates only a satellite that is online, so the deletion of {node.name} would never end"
         fix = safe(f"bring {node.name} back, or set deletionPolicy: Delete for it in {_CONFIGURATION}")
-        yield _setup(node, "linstor/offline-evacuation", text, fix)
+        yield _setup_hold(node, "linstor/offline-evacuation", text, fix)
+
     if not node.pools:  # it has nothing to rebuild
         return
     if node.satellite is None or node.satellite.policy not in ("Retain", "Delete", "Evacuate"):
         text = f"{node.name} has no LinstorSatellite with a known deletionPolicy, so its pools may not come back"
-        look = inspection("find out why", f"kubectl get {LINSTOR_SATELLITES}")
-        yield _setup(node, "linstor/satellite", text, look)
+        inspect = inspection("find out why", f"kubectl get {LINSTOR_SATELLITES}")
+        yield _setup_hold(node, "linstor/satellite", text, inspect)
     elif node.satellite.policy == "Retain":
-        yield from _retained(node, disks)
+        yield from _check_retain_policy(node, disks)
     else:
-        yield from _registered_anew(node, node.satellite, disks)
+        yield from _check_new_registration(node, node.satellite, disks)
 
 
-def _on_a_talos_control_plane(node: Node, disks: Disks) -> LastCopy:
+def _talos_control_plane_hold(node: Node, disks: Disks) -> LastCopy:
     """Return the hold for evacuating a Node that the Talos provider deletes before its Machine.
 
     Piraeus finds a Machine only through its Node, so it would never remove its deletion hooks.
@@ -101,64 +106,70 @@ def _on_a_talos_control_plane(node: Node, disks: Disks) -> LastCopy:
     )
     policy = "Delete" if disks is Disks.WIPED else "Retain"
     fix = safe(f"set deletionPolicy: {policy} for the control-plane Nodes in {_CONFIGURATION}")
-    return replace(_setup(node, "linstor/control-plane", text, fix), only_if_node_goes_at_once=True)
+    return replace(_setup_hold(node, "linstor/control-plane", text, fix), only_if_node_goes_at_once=True)
 
 
-def _retained(node: Node, disks: Disks) -> Iterator[LastCopy]:
+def _check_retain_policy(node: Node, disks: Disks) -> Iterator[LastCopy]:
     """Yield a hold if the policy `Retain` would leave a wiped pool unusable.
 
     Piraeus builds a volume group or zpool only for a pool that LINSTOR does not know yet.
     """
-    lost = [pool.name for pool in node.pools.values() if not pool.is_directory]
-    if disks is Disks.WIPED and lost:
-        text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {', '.join(lost)} of {node.name}"
+    lost_pools = [pool.name for pool in node.pools.values() if not pool.is_directory]
+    if disks is Disks.WIPED and lost_pools:
+        pool_names = ", ".join(lost_pools)
+        text = f"with deletionPolicy Retain, nothing rebuilds the wiped storage pool {pool_names} of {node.name}"
         fix = safe(
             f"set deletionPolicy: Delete, or Evacuate for workers, in {_CONFIGURATION} (docs/storage.md#linstor)"
         )
-        yield _setup(node, "linstor/retain", text, fix)
+        yield _setup_hold(node, "linstor/retain", text, fix)
 
 
-def _registered_anew(node: Node, satellite: Satellite, disks: Disks) -> Iterator[LastCopy]:
+def _check_new_registration(node: Node, satellite: Satellite, disks: Disks) -> Iterator[LastCopy]:
     """Yield the obstacles for a node whose successor registers with LINSTOR as a new node.
 
     With `Delete` and `Evacuate`, LINSTOR forgets the node, and the successor gets only what Piraeus sets up.
     """
-    lost = []
+    lost_pools = []
     for pool in node.pools.values():
         needs_devices = disks is Disks.WIPED and not pool.is_directory
         created_pools = satellite.pools_with_devices if needs_devices else satellite.pools
         if pool.name not in created_pools:
-            lost.append(pool.name)
-    if lost:
-        text = f"Piraeus would not create the storage pool {', '.join(lost)} of {node.name} on its successor"
+            lost_pools.append(pool.name)
+    if lost_pools:
+        pool_names = ", ".join(lost_pools)
+        text = f"Piraeus would not create the storage pool {pool_names} of {node.name} on its successor"
         devices = ", with source.hostDevices" if disks is Disks.WIPED else ""
-        fix = safe(f"list {', '.join(lost)} under storagePools in {_CONFIGURATION}{devices}")
-        yield _setup(node, "linstor/pools", text, fix)
+        fix = safe(f"list {pool_names} under storagePools in {_CONFIGURATION}{devices}")
+        yield _setup_hold(node, "linstor/pools", text, fix)
+
     if satellite.policy == "Delete" and disks is Disks.KEPT:
         text = f"with deletionPolicy Delete, LINSTOR forgets the replicas on the kept disks of {node.name}"
         fix = safe(f"set deletionPolicy: Retain, or Evacuate for workers, in {_CONFIGURATION}")
-        yield _setup(node, "linstor/delete", text, fix)
+        yield _setup_hold(node, "linstor/delete", text, fix)
+
     if satellite.policy == "Evacuate":
         text = f"Piraeus has set no deletion hook on the Machine of {node.name}, so it would go before its evacuation"
         fix = safe("use Piraeus 2.10 or later, and set its CLUSTER_API_KUBECONFIG if another cluster has the Machines")
-        yield replace(_setup(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
+        yield replace(_setup_hold(node, "linstor/hooks", text, fix), unless_annotated=EVACUATION_HOOK)
 
 
-def _unknown_count(state: State, volume: Volume, replica: Replica) -> LastCopy:
+def _unknown_count_hold(state: State, volume: Volume, replica: Replica) -> LastCopy:
     text = f"no StorageClass gives the placementCount of {volume}, so a run cannot tell when it is rebuilt"
     fix = safe(f"create the StorageClass of {volume} with its placementCount, and without nodeList or clientList")
     remedies = [fix] if volume.claim else []  # a resource that was made by hand has no class
-    return _setup(replica.node, volume.name, text, look_at(state, volume), *remedies)
+    return _setup_hold(replica.node, volume.name, text, look_at(state, volume), *remedies)
 
 
-def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
+def _check_rebuild(state: State, volume: Volume, replica: Replica) -> Iterator[LastCopy]:
     """Yield a hold if nothing would replace this replica under the policy `Delete`.
 
     After `node lost`, only balancing adds a replica, and only up to the group's count.
     """
     if not volume.replicated:  # `last-copy` holds it
         return
-    lasting = [disk for disk in volume.disks if disk.active and not disk.leaving and not disk.temporary]
+
+    permanent_disks = [disk for disk in volume.disks if disk.active and not disk.leaving and not disk.temporary]
+    disk_count = len(permanent_disks)
     if not volume.balanced:
         text = f"BalanceResourcesEnabled is false for {volume}, so nothing would replace its replica"
         enable = state.command(f"resource-definition set-property {volume.resource} BalanceResourcesEnabled true")
@@ -166,42 +177,47 @@ def _not_rebuilt(state: State, volume: Volume, replica: Replica) -> Iterator[Las
         if state.from_metrics:  # a run would not see the command's effect
             declare = Step(f"remove that property from the LinstorCluster and the StorageClass of {volume}")
             fix = safe(fix.text, enable, declare)
-        yield _setup(replica.node, volume.name, text, fix)
-    elif len(lasting) > volume.wanted:  # manual placement does not set the count
-        text = f"{volume} has {len(lasting)} replicas, but LINSTOR would rebuild only the {volume.wanted} of its group"
-        fix = raise_count(state, volume, len(lasting))
-        yield _setup(replica.node, volume.name, text, fix, safe(f"wait until balancing has trimmed {volume}"))
+        yield _setup_hold(replica.node, volume.name, text, fix)
+    elif disk_count > volume.wanted:  # manual placement does not set the count
+        text = f"{volume} has {disk_count} replicas, but LINSTOR would rebuild only the {volume.wanted} of its group"
+        fix = raise_count(state, volume, disk_count)
+        yield _setup_hold(replica.node, volume.name, text, fix, safe(f"wait until balancing has trimmed {volume}"))
 
 
-def _not_evacuated(
-    state: State, volume: Volume, replica: Replica, moved: Counter[tuple[str, str]]
+def _check_evacuation(
+    state: State, volume: Volume, replica: Replica, reserved_kib: Counter[tuple[str, str]]
 ) -> Iterator[LastCopy]:
     """Yield a hold if the policy `Evacuate` could not move this replica to another node.
 
     Piraeus waits until the node is empty, and LINSTOR only logs a replica that it cannot move.
 
-    `moved` has the KiB that the node's other replicas take on each node and pool. This replica is added to it.
+    `reserved_kib` has the KiB that the node's other replicas take on each node and pool. This replica is added to it.
     """
     never_ends = f"so the deletion of {replica.node.name} would never end"
     if not volume.replicated:
         text = f"an evacuation does not move {volume}, which does not use DRBD, {never_ends}"
-        yield _setup(replica.node, volume.name, text, safe(f"move the data of {volume}, and delete its claim"))
+        yield _setup_hold(replica.node, volume.name, text, safe(f"move the data of {volume}, and delete its claim"))
         return
+
     if len([copy for copy in volume.copies if copy is not replica]) >= volume.wanted:  # it needs no replacement
         return
-    room = _room_for(state, volume, moved)
-    target = max(room, key=room.__getitem__, default=None)
-    if target and room[target] >= replica.allocated_kib:
-        moved[target] += replica.allocated_kib
+
+    free_kib = _free_kib_by_pool(state, volume, reserved_kib)
+    target = max(free_kib, key=free_kib.__getitem__, default=None)
+    if target and free_kib[target] >= replica.allocated_kib:
+        reserved_kib[target] += replica.allocated_kib
     else:
         text = f"no other Node can take a replica of {volume}, {never_ends}"
-        more = safe(f"add a Node with room for {volume}")
-        yield _setup(replica.node, volume.name, text, more, safe(f"set deletionPolicy: Delete in {_CONFIGURATION}"))
+        add_node = safe(f"add a Node with room for {volume}")
+        change_policy = safe(f"set deletionPolicy: Delete in {_CONFIGURATION}")
+        yield _setup_hold(replica.node, volume.name, text, add_node, change_policy)
 
 
-def _room_for(state: State, volume: Volume, moved: Counter[tuple[str, str]]) -> dict[tuple[str, str], int]:
+def _free_kib_by_pool(
+    state: State, volume: Volume, reserved_kib: Counter[tuple[str, str]]
+) -> dict[tuple[str, str], int]:
     """Return the free KiB of each node and pool that may take the volume. `replicasOnDifferent` is not evaluated."""
-    room = {}
+    free_kib = {}
     for node in state.nodes.values():
         if not node.is_live or not node.takes_replicas:
             continue
@@ -209,11 +225,12 @@ def _room_for(state: State, volume: Volume, moved: Counter[tuple[str, str]]) -> 
             continue
         for pool in node.pools.values():
             if pool.usable and (not volume.allowed_pools or pool.name in volume.allowed_pools):
-                room[node.name, pool.name] = pool.free_kib - moved[node.name, pool.name]
-    return room
+                free_kib[node.name, pool.name] = pool.free_kib - reserved_kib[node.name, pool.name]
+    return free_kib
 
 
 def _may_skip_a_sync(volume: Volume) -> bool:
+    """Return whether a rebuilt replica of the volume could become UpToDate without a full sync."""
     if not volume.replicated or volume.forces_sync:
         return False
     for disk in volume.disks:
@@ -222,9 +239,9 @@ def _may_skip_a_sync(volume: Volume) -> bool:
     return False
 
 
-def _policy(node: Node) -> str:
+def _deletion_policy(node: Node) -> str:
     return node.satellite.policy if node.satellite else ""
 
 
-def _setup(node: Node, name: str, text: str, *remedies: Remedy) -> LastCopy:
-    return LastCopy(node.name, name, text, remedies, "storage-setup")
+def _setup_hold(node: Node, name: str, text: str, *remedies: Remedy) -> LastCopy:
+    return LastCopy(node.name, name, text, remedies=remedies, rule="storage-setup")

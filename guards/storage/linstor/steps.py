@@ -11,12 +11,13 @@ from guards.storage.steps import Action, Call, Record, Refused
 
 
 def record(call: Call) -> Record:
+    """Return the names of the storage pools on the machine's Node."""
     node = read_state(call.reader, call.entry.namespace).nodes.get(call.values["node"])
     return {"pools": sorted(node.pools)} if node and node.pools else {}
 
 
 def describe(record: Record) -> str:
-    return f"the storage pools {', '.join(_pools(record))}"
+    return f"the storage pools {', '.join(_parse_pool_names(record))}"
 
 
 def prepare(call: Call, record: Record) -> list[Action]:
@@ -40,8 +41,9 @@ def await_return(call: Call, record: Record) -> None:
 
 
 def capacity(call: Call, record: Record) -> list[Capacity]:
+    """Count the recorded storage pools that are usable on the successor."""
     state = read_state(call.reader, call.entry.namespace)
-    return [usable_capacity(state, _pools(record), call.values["successor_node"])]
+    return [usable_capacity(state, _parse_pool_names(record), call.values["successor_node"])]
 
 
 def prompt(call: Call, record: Record) -> list[Action]:
@@ -52,8 +54,8 @@ def release(call: Call, record: Record | None) -> list[Action]:
     return []
 
 
-def _pools(record: Record) -> list[str]:
+def _parse_pool_names(record: Record) -> list[str]:
     pools = record.get("pools")
-    if not isinstance(pools, list) or not pools or not all(isinstance(name, str) for name in pools):
-        raise Refused("The record of the LINSTOR node is invalid. Next: check its storage pools by hand", final=True)
-    return pools
+    if isinstance(pools, list) and pools and all(isinstance(name, str) for name in pools):
+        return pools
+    raise Refused("The record of the LINSTOR node is invalid. Next: check its storage pools by hand", final=True)

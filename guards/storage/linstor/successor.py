@@ -9,31 +9,36 @@ from guards.storage.capacity import Capacity
 from guards.storage.steps import Refused
 
 
-def require_no_leftover(state: State, old: str, successor: str) -> None:
-    """Raise Refused if the successor has a new Node name, and LINSTOR still has replicas under the `old` one.
+def require_no_leftover(state: State, old_node: str, successor: str) -> None:
+    """Raise Refused if the successor has a new Node name, and LINSTOR still has replicas on `old_node`.
 
     LINSTOR counts those replicas as present, so it would never rebuild them elsewhere.
     """
-    if old == successor:
+    if old_node == successor:
         return
-    left = 0
+
+    leftover_count = 0
     last_copies = []
     for volume in state.volumes:
         for replica in volume.replicas:
-            if replica.node.name != old:
+            if replica.node.name != old_node:
                 continue
-            left += 1
+            leftover_count += 1
             if _is_last_copy(volume, replica):
                 last_copies.append(volume.name)
-    if not left:
+    if not leftover_count:
         return
-    cause = f"LINSTOR still has {left} replicas on {old}, whose machine is gone, and does not replace them"
-    look = inspection(f"list the replicas on {old}", state.command(f"resource list -n {old}"))
+
+    cause = (
+        f"LINSTOR still has {leftover_count} replicas on {old_node}, whose machine is gone, and does not replace them"
+    )
+    inspect = inspection(f"list the replicas on {old_node}", state.command(f"resource list -n {old_node}"))
     if last_copies:
-        rescue = safe(f"start the host with its disks under the Node name {old}")
-        raise Refused(f"{cause}; they are the last of {', '.join(last_copies[:5])}", remedies=(look, rescue))
-    forget = Remedy(f"if the disks of {old} do not return, drop its replicas", state.command(f"node lost {old}"))
-    raise Refused(cause, remedies=(look, forget))
+        rescue = safe(f"start the host with its disks under the Node name {old_node}")
+        raise Refused(f"{cause}; they are the last of {', '.join(last_copies[:5])}", remedies=(inspect, rescue))
+    forget_command = state.command(f"node lost {old_node}")
+    forget = Remedy(f"if the disks of {old_node} do not return, drop its replicas", forget_command)
+    raise Refused(cause, remedies=(inspect, forget))
 
 
 def _is_last_copy(volume: Volume, replica: Replica) -> bool:
@@ -44,28 +49,30 @@ def _is_last_copy(volume: Volume, replica: Replica) -> bool:
     return not any(copy is not replica for copy in volume.copies)
 
 
-def usable_capacity(state: State, recorded: list[str], successor: str) -> Capacity:
+def usable_capacity(state: State, recorded_pools: list[str], successor: str) -> Capacity:
     """Count the recorded pools that work on the successor. They count by name, as a resource group selects them."""
     node = state.nodes.get(successor)
     usable = set()
     if node and node.is_live:
         usable = {pool.name for pool in node.pools.values() if pool.usable}
-    missing = [name for name in recorded if name not in usable]
+
+    missing = [name for name in recorded_pools if name not in usable]
     return Capacity(
         unit=f"usable LINSTOR storage pools on Node {successor}",
-        found=len(recorded) - len(missing),
-        wanted=len(recorded),
-        causes=tuple(_causes(state, node, successor, missing)),
+        found=len(recorded_pools) - len(missing),
+        wanted=len(recorded_pools),
+        causes=tuple(_shortage_remedies(state, node, successor, missing)),
         evidence=f"it lacks {', '.join(missing)}" if missing else "",
     )
 
 
-def _causes(state: State, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
+def _shortage_remedies(state: State, node: Node | None, name: str, missing: list[str]) -> Iterator[Remedy]:
     """Yield how to find out why the Node `name` lacks the `missing` storage pools."""
     describe = f"kubectl describe {LINSTOR_SATELLITES} {name}"
     if node is None or not node.is_live:
         yield inspection(f"find out why the satellite of {name} is not online, such as a missing DRBD module", describe)
         return
+
     if broken := [pool for pool in missing if pool in node.pools]:
         pools = state.command(f"storage-pool list -n {name}")
         yield inspection(f"create or repair the volume group or zpool of {', '.join(broken)}", pools)

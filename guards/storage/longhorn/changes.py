@@ -17,6 +17,8 @@ from guards.storage.longhorn.state import INHERITED, Disk, Node, Replica, path_o
 
 @dataclass(frozen=True, slots=True)
 class Patch:
+    """A change to a Longhorn Node. `text` describes it for the log."""
+
     text: str
     node: Node
     operations: tuple[Object, ...]
@@ -25,6 +27,8 @@ class Patch:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
+    """The deletion of a Longhorn Node or Replica. `text` describes it for the log."""
+
     text: str
     target: Node | Replica
 
@@ -67,12 +71,13 @@ def retire(node: Node) -> list[Change]:
 
 
 def disable_node(node: Node) -> Patch:
-    return _patch(f"disable scheduling on Longhorn Node {node.name}", node, (), [_set("/spec/allowScheduling", False)])
+    operations = [_set_op("/spec/allowScheduling", value=False)]
+    return _guarded_patch(f"disable scheduling on Longhorn Node {node.name}", node, disks=(), operations=operations)
 
 
 def disable_disks(node: Node, disks: list[Disk]) -> Patch:
-    operations = [_set(f"{_pointer(disk.name)}/allowScheduling", False) for disk in disks]
-    return _patch(f"disable scheduling on {_named(node, disks)}", node, disks, operations)
+    operations = [_set_op(f"{_disk_pointer(disk.name)}/allowScheduling", False) for disk in disks]
+    return _guarded_patch(f"disable scheduling on {_describe_disks(node, disks)}", node, disks, operations)
 
 
 def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
@@ -83,9 +88,9 @@ def swap_disks(node: Node, disks: list[Disk], old: Recorded) -> Patch:
     operations: list[Object] = []
     for disk in disks:
         spec = disk.spec | {"allowScheduling": old.by_uuid[disk.uuid].schedulable, "evictionRequested": False}
-        operations.append({"op": "remove", "path": _pointer(disk.name)})
-        operations.append(_set(_pointer(_unused_name(node, disk.uuid)), spec))
-    return _patch(f"replace {_named(node, disks)}", node, disks, operations)
+        operations.append({"op": "remove", "path": _disk_pointer(disk.name)})
+        operations.append(_set_op(_disk_pointer(_unused_name(node, disk.uuid)), spec))
+    return _guarded_patch(f"replace {_describe_disks(node, disks)}", node, disks, operations)
 
 
 def inherit(node: Node, old: Recorded) -> Patch:
@@ -101,18 +106,21 @@ def inherit(node: Node, old: Recorded) -> Patch:
             name = _unused_name(node, recorded.uuid)
             spec = recorded.spec
         specs[name] = spec | {"allowScheduling": recorded.schedulable}
+
     operations = [
-        _set("/metadata/annotations", {**node.annotations, INHERITED: old.uid}),
-        _set("/spec/tags", sorted({*node.tags, *old.tags})),
-        _set("/spec/allowScheduling", node.schedulable and old.schedulable),
-        _set("/spec/disks", specs),
+        _set_op("/metadata/annotations", {**node.annotations, INHERITED: old.uid}),
+        _set_op("/spec/tags", sorted({*node.tags, *old.tags})),
+        _set_op("/spec/allowScheduling", node.schedulable and old.schedulable),
+        _set_op("/spec/disks", specs),
     ]
-    return _patch(f"give Longhorn Node {node.name} the disks and tags of {old.node}", node, (), operations)
+    text = f"give Longhorn Node {node.name} the disks and tags of {old.node}"
+    return _guarded_patch(text, node, disks=(), operations=operations)
 
 
-def _patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
+def _guarded_patch(text: str, node: Node, disks: Iterable[Disk], operations: list[Object]) -> Patch:
+    """Return a patch that fails if the Node, or one of `disks`, has been replaced by another of the same name."""
     tests = [expect("/metadata/uid", node.uid)]
-    tests += [expect(f"/status/diskStatus/{_escaped(disk.name)}/diskUUID", disk.uuid) for disk in disks]
+    tests += [expect(f"/status/diskStatus/{_escape_pointer(disk.name)}/diskUUID", disk.uuid) for disk in disks]
     return Patch(text, node, (*tests, *operations))
 
 
@@ -121,15 +129,15 @@ def expect(path: str, value: str) -> Object:
     return {"op": "test", "path": path, "value": value}
 
 
-def _set(path: str, value: object) -> Object:
+def _set_op(path: str, value: object) -> Object:
     return {"op": "add", "path": path, "value": value}
 
 
-def _pointer(disk: str) -> str:
-    return f"/spec/disks/{_escaped(disk)}"
+def _disk_pointer(disk: str) -> str:
+    return f"/spec/disks/{_escape_pointer(disk)}"
 
 
-def _escaped(key: str) -> str:
+def _escape_pointer(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
@@ -141,5 +149,5 @@ def _unused_name(node: Node, old_uuid: str) -> str:
     return name
 
 
-def _named(node: Node, disks: list[Disk]) -> str:
+def _describe_disks(node: Node, disks: list[Disk]) -> str:
     return f"the disks {', '.join(disk.path for disk in disks)} of Longhorn Node {node.name}"

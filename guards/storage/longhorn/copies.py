@@ -1,4 +1,4 @@
-"""The claims that Longhorn covers, and the volumes that hold a machine."""
+"""Report to the preconditions where Longhorn keeps its data, and which Nodes must not be removed."""
 
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden
@@ -16,22 +16,27 @@ def copies(entry: Entry, reader: Client) -> Copies:
     A volume holds a machine if it would block the drain (`drains`) or, with wiped disks, could lose data (`holds`).
     """
     state = read_state(reader, entry.namespace)
-    kept = entry.disks is Disks.KEPT
-    last: list[LastCopy] = []
-    if not kept:
-        last += holds.when_wiped(state, read_setting(reader, entry.namespace, OFFLINE_REBUILDING))
+    keeps_disks = entry.disks is Disks.KEPT
+
+    node_holds: list[LastCopy] = []
+    if not keeps_disks:
+        offline_rebuilding = read_setting(reader, entry.namespace, OFFLINE_REBUILDING)
+        node_holds += holds.when_wiped(state, offline_rebuilding)
+
     unchecked = []
     try:
-        last += blocked_drains(state, read_setting(reader, entry.namespace, DRAIN_POLICY), kept=kept)
+        drain_policy = read_setting(reader, entry.namespace, DRAIN_POLICY)
+        node_holds += blocked_drains(state, drain_policy, kept=keeps_disks)
     except Forbidden:
-        if kept:  # with kept disks, only `blocked_drains` reports a last replica, so it must not be skipped
+        if keeps_disks:  # with kept disks, only `blocked_drains` reports a last replica, so it must not be skipped
             raise
         text = f"whether Longhorn would block a drain is unknown, because its setting {DRAIN_POLICY} may not be read"
         unchecked.append((f"{entry.namespace}/{DRAIN_POLICY}", text))
-    covered = frozenset(volume.claim for volume in state.volumes.values() if volume.claim)
+
+    covered_claims = frozenset(volume.claim for volume in state.volumes.values() if volume.claim)
     return Copies(
-        covered,
-        tuple(last),
+        covered=covered_claims,
+        last=tuple(node_holds),
         missing=tuple(holds.shortages(state)),
         unchecked=tuple(unchecked),
         data_nodes=frozenset(node.name for node in state.nodes.values() if node.disks),

@@ -15,9 +15,11 @@ from guards.storage.longhorn.holds import hold, in_use, spread
 from guards.storage.longhorn.profile import DRAIN_POLICY
 from guards.storage.longhorn.state import State, Volume
 
-_DEFAULT = "block-if-contains-last-replica"
-_EVICTS_ALL, _EVICTS_LAST = "block-for-eviction", "block-for-eviction-if-contains-last-replica"
-_IF_STOPPED = "allow-if-replica-is-stopped"
+# The values of Longhorn's setting `node-drain-policy` that can block a drain.
+_DEFAULT_POLICY = "block-if-contains-last-replica"
+_EVICTS_ALL = "block-for-eviction"
+_EVICTS_LAST = "block-for-eviction-if-contains-last-replica"
+_ALLOWS_IF_STOPPED = "allow-if-replica-is-stopped"
 
 
 def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCopy]:
@@ -25,63 +27,67 @@ def blocked_drains(state: State, policy: str, *, kept: bool) -> Iterator[LastCop
 
     `kept` says that the entry has `disks: kept`.
     """
-    policy = policy or _DEFAULT
+    policy = policy or _DEFAULT_POLICY
     for volume, replicas in in_use(state):
         nodes = {replica.node for replica in replicas if state.is_copy(replica)}
-        if policy in (_EVICTS_ALL, _EVICTS_LAST) and _has_another_home(state, volume, nodes):
+        if policy in (_EVICTS_ALL, _EVICTS_LAST) and _can_move_replica(state, volume, nodes):
             continue  # Longhorn moves the replica, and then lets the drain finish
+
         if len(nodes) == 1:
-            yield from _of_last_replica(state, volume, nodes.pop(), policy, kept=kept)
+            yield from _check_last_replica(state, volume, nodes.pop(), policy, kept=kept)
         elif policy == _EVICTS_ALL:
             text = f"has no Node to move a replica to, so with the {DRAIN_POLICY} {policy} the drain never ends"
-            fix = safe(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", _setting(state, _DEFAULT))
+            reset_policy = _set_policy_command(state, _DEFAULT_POLICY)
+            fix = safe(f"set Longhorn's default {DRAIN_POLICY}, also in the chart's values", reset_policy)
             for node in sorted(nodes):
-                yield _as_setup(hold(node, volume, text, fix))
+                yield _as_setup_hold(hold(node, volume, text, fix))
 
 
-def _of_last_replica(state: State, volume: Volume, node: str, policy: str, *, kept: bool) -> Iterator[LastCopy]:
+def _check_last_replica(state: State, volume: Volume, node: str, policy: str, *, kept: bool) -> Iterator[LastCopy]:
     """Yield a hold if the policy blocks the drain of the only Node that has a healthy replica of the volume."""
     # The replica of a detached volume is stopped, and that of a strict-local one stops when its workload is evicted.
     may_keep_running = volume.state != "detached" and not volume.strict_local
-    if policy in (_DEFAULT, _EVICTS_ALL, _EVICTS_LAST):
+
+    if policy in (_DEFAULT_POLICY, _EVICTS_ALL, _EVICTS_LAST):
         text = "has its last replica here, which blocks the drain"
-        last_copy = hold(node, volume, text, spread(state, volume), _outage(state, volume))
-        if kept and policy == _DEFAULT:  # existing waivers name this case as `last-copy`
+        last_copy = hold(node, volume, text, spread(state, volume), _accept_outage_remedy(state, volume))
+        if kept and policy == _DEFAULT_POLICY:
+            # Users may have waived this case under the rule `last-copy`, so it must keep that rule.
             yield last_copy
         else:
-            yield _as_setup(last_copy)
-    elif policy == _IF_STOPPED and may_keep_running:
+            yield _as_setup_hold(last_copy)
+    elif policy == _ALLOWS_IF_STOPPED and may_keep_running:
         text = "has its last replica here, which blocks the drain while a workload on another Node can run it"
         stop = Remedy(f"accept that {volume} is unavailable, and stop its workload", loss=Risk.SAFEGUARDS)
-        yield _as_setup(hold(node, volume, text, spread(state, volume), stop))
+        yield _as_setup_hold(hold(node, volume, text, spread(state, volume), stop))
 
 
-def _as_setup(last_copy: LastCopy) -> LastCopy:
+def _as_setup_hold(last_copy: LastCopy) -> LastCopy:
     """Return the hold as a `storage-setup` one, which loses no data and only blocks the drain."""
     return replace(last_copy, rule="storage-setup", only_blocks_drain=True)
 
 
-def _has_another_home(state: State, volume: Volume, taken: set[str]) -> bool:
+def _can_move_replica(state: State, volume: Volume, occupied_nodes: set[str]) -> bool:
     """Return whether a Node without a replica of the volume may get one. Free space and zones are not checked."""
     if volume.strict_local:
         return False
     for name, node in state.nodes.items():
-        if name in taken or not volume.node_tags.issubset(node.tags):
+        if name in occupied_nodes or not volume.node_tags.issubset(node.tags):
             continue
         if any(volume.disk_tags.issubset(disk.tags) for disk in state.usable_disks(name)):
             return True
     return False
 
 
-def _outage(state: State, volume: Volume) -> Remedy:
+def _accept_outage_remedy(state: State, volume: Volume) -> Remedy:
     """Return the remedy that allows the drain, at the cost of an outage of the volume.
 
     A workload that can move must be stopped first, or it would start the replica again from another Node.
     """
-    first = () if volume.strict_local else (Step(f"stop the workload of {volume}"),)
+    first_steps = () if volume.strict_local else (Step(f"stop the workload of {volume}"),)
     text = f"accept that {volume} is unavailable, and allow the drain"
-    return Remedy(text, _setting(state, _IF_STOPPED), Risk.SAFEGUARDS, first)
+    return Remedy(text, _set_policy_command(state, _ALLOWS_IF_STOPPED), Risk.SAFEGUARDS, first_steps)
 
 
-def _setting(state: State, policy: str) -> str:
+def _set_policy_command(state: State, policy: str) -> str:
     return merge_command(state.namespace, "settings", DRAIN_POLICY, {"value": policy})

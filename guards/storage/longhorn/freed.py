@@ -18,13 +18,20 @@ def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
     """Yield each volume that has no healthy replica on a remaining Node, and may have data on the host."""
     state = read_state(reader, entry.namespace)
     had_disks = wipe.node in state.nodes and bool(state.nodes[wipe.node].disks)
+
     for volume, replicas in holds.in_use(state):
         if volume.sharded and had_disks:
-            yield holds.hold(wipe.node, volume, "is erasure-coded, which is not supported", safe(f"back {volume} up"))
+            back_up = safe(f"back {volume} up")
+            yield holds.hold(wipe.node, volume, "is erasure-coded, which is not supported", back_up)
+
         if not replicas and not volume.faulted:  # it was never written to
             continue
         if any(state.is_copy(replica) and replica.node not in wipe.leaving for replica in replicas):
             continue
-        # A Replica that is deleted while its Node is gone leaves its data on the disk.
-        if len(replicas) < volume.replicas or any(replica.node == wipe.node for replica in replicas):
-            yield holds.hold(wipe.node, volume, "has no healthy replica on another Node", holds.spread(state, volume))
+
+        # Deleting a Replica object while its Node is gone leaves the data on the disk. So a replica that the volume
+        # lacks may still be on the host.
+        lacks_replica = len(replicas) < volume.replicas
+        if lacks_replica or any(replica.node == wipe.node for replica in replicas):
+            add_replica = holds.spread(state, volume)
+            yield holds.hold(wipe.node, volume, "has no healthy replica on another Node", add_replica)

@@ -17,21 +17,24 @@ def require_return(state: State, old: Recorded, successor: str) -> None:
     """Raise Refused until each recorded disk is Ready on some Node, or a person has removed it with its replicas."""
     if not old.disks:
         return
-    missing = [uuid for uuid in old.by_uuid if _is_missed(state, uuid)]
+    missing_uuids = [uuid for uuid in old.by_uuid if _is_missing(state, uuid)]
     node = require_live_node(state, successor) if successor else None
+
     # Longhorn finds the default disk under a new Node name by itself, but not the other disks, nor any tags.
-    if node and not has_inherited(node, old) and (missing or _lacks_tags(node, old)):
-        inherit = command(state.namespace, changes.inherit(node, old))
+    if node and not has_inherited(node, old) and (missing_uuids or _lacks_tags(node, old)):
+        inherit_command = command(state.namespace, changes.inherit(node, old))
         raise Refused(
             f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}. Next: mount the disks "
-            f"at their old paths{_formatting_warning(old)}, and run: {inherit}"
+            f"at their old paths{_formatting_warning(old)}, and run: {inherit_command}"
         )
-    if missing:
-        disks = ", ".join(f"{path_of(old.by_uuid[uuid].spec)} ({uuid})" for uuid in missing)
+
+    if missing_uuids:
+        disks = ", ".join(f"{path_of(old.by_uuid[uuid].spec)} ({uuid})" for uuid in missing_uuids)
         raise Refused(
             f"The Longhorn disks {disks} of {old.node} are not back. Next: mount them at their old paths. "
-            + _if_lost(state, old, missing)
+            + _lost_disks_advice(state, old, missing_uuids)
         )
+
     if retirement(state, old):
         raise Refused(
             f"The disks of Longhorn Node {old.node} have moved, and it is left over. Next: "
@@ -39,7 +42,7 @@ def require_return(state: State, old: Recorded, successor: str) -> None:
         )
 
 
-def _is_missed(state: State, uuid: str) -> bool:
+def _is_missing(state: State, uuid: str) -> bool:
     """Return whether a disk is Ready nowhere, although a Node or a replica still refers to it."""
     if state.serving(uuid):
         return False
@@ -47,6 +50,7 @@ def _is_missed(state: State, uuid: str) -> bool:
 
 
 def _lacks_tags(node: Node, old: Recorded) -> bool:
+    """Return whether the Node, or one of the recorded disks, lacks a tag that it had before the removal."""
     if not set(old.tags).issubset(node.tags):
         return True
     tags_by_uuid = {disk.uuid: disk.tags for disk in node.disks}
@@ -57,25 +61,28 @@ def _lacks_tags(node: Node, old: Recorded) -> bool:
     return False
 
 
-def _if_lost(state: State, old: Recorded, missing: list[str]) -> str:
+def _lost_disks_advice(state: State, old: Recorded, missing_uuids: list[str]) -> str:
     """Return the advice for disks that never come back."""
-    lost = [replica for replica in state.replicas if replica.disk in missing]
-    if volumes := state.without_copy(lost):
+    lost_replicas = [replica for replica in state.replicas if replica.disk in missing_uuids]
+    if volumes := state.without_copy(lost_replicas):
         return f"They have the last replicas of the volumes {', '.join(volumes)}: do not remove them"
+
     removals: list[Change] = []
     for node in state.nodes.values():
-        disks = [disk for disk in node.disks if disk.uuid in missing]
+        disks = [disk for disk in node.disks if disk.uuid in missing_uuids]
         if not disks:
             continue
         if state.is_gone(node):
             removals += changes.retire(node)
         else:
             removals += [changes.disable_disks(node, disks), changes.swap_disks(node, disks, old)]
-    steps = [kubectl(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing)})")]
+
+    steps = [kubectl(state.namespace, "delete", "replicas", "-l", f"longhorndiskuuid in ({','.join(missing_uuids)})")]
     steps += [command(state.namespace, change) for change in removals]
     return f"If they are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}: {' && '.join(steps)}"
 
 
 def _formatting_warning(old: Recorded) -> str:
+    """Return a parenthesis that warns of Longhorn formatting block devices, or "" if none were recorded."""
     devices = [path_of(disk.spec) for disk in old.disks if is_block(disk.spec)]
     return f" (Longhorn formats any other device that it finds at {', '.join(devices)})" if devices else ""

@@ -7,17 +7,21 @@ from guards.storage.longhorn.state import Condition, Disk, Node, Replica, Volume
 
 
 def read_node(item: Object) -> Node:
+    """Parse a Longhorn Node, joining the spec and the status of each disk by the disk's name."""
     specs = mapping(item, "spec", "disks")
     statuses = mapping(item, "status", "diskStatus")
-    disks = (
-        Disk(name, text(statuses, name, "diskUUID"), mapping(specs, name), _ready(mapping(statuses, name)))
-        for name in sorted(specs)
-    )
+    disks = []
+    for name in sorted(specs):
+        uuid = text(statuses, name, "diskUUID")
+        spec = mapping(specs, name)
+        ready = _parse_ready_condition(mapping(statuses, name))
+        disks.append(Disk(name, uuid, spec, ready))
+
     return Node(
         name=required(item, "metadata", "name"),
         uid=required(item, "metadata", "uid"),
         version=required(item, "metadata", "resourceVersion"),
-        ready=_ready(mapping(item, "status")),
+        ready=_parse_ready_condition(mapping(item, "status")),
         schedulable=flag(item, "spec", "allowScheduling"),
         tags=texts(item, "spec", "tags"),
         disks=tuple(disks),
@@ -26,7 +30,7 @@ def read_node(item: Object) -> Node:
     )
 
 
-def _ready(status: Object) -> Condition:
+def _parse_ready_condition(status: Object) -> Condition:
     ready = ready_condition(items(status, "conditions"))
     return Condition(text(ready, "status") == "True", text(ready, "reason"), text(ready, "message"))
 
@@ -48,11 +52,12 @@ def read_replica(item: Object) -> Replica:
 
 
 def read_volume(item: Object) -> Volume:
-    bound = mapping(item, "status", "kubernetesStatus")
-    claim = "" if text(bound, "lastPVCRefAt") else text(bound, "pvcName")  # the name outlives the claim
+    claim_status = mapping(item, "status", "kubernetesStatus")
+    # When a claim is deleted, Longhorn keeps its name in `pvcName`, and sets `lastPVCRefAt`.
+    claim = "" if text(claim_status, "lastPVCRefAt") else text(claim_status, "pvcName")
     return Volume(
         name=required(item, "metadata", "name"),
-        claim=claim and f"{text(bound, 'namespace')}/{claim}",
+        claim=claim and f"{text(claim_status, 'namespace')}/{claim}",
         replicas=whole(item, "spec", "numberOfReplicas") or 1,
         state=text(item, "status", "state"),
         faulted=text(item, "status", "robustness") == "faulted",

@@ -8,43 +8,51 @@ from guards.shared.storage import Disks, Entry
 from guards.shared.workload_access import HEARTBEATS, KUBECONFIGS, Grant
 from guards.storage.profile import Profile, Step
 
-GROUP, VERSION = "longhorn.io", "v1beta2"
+GROUP = "longhorn.io"
+VERSION = "v1beta2"
 MANAGER = "longhorn-manager"
 """The name of the DaemonSet that writes every status, and the `app` label of its pods."""
-DRAIN_POLICY, OFFLINE_REBUILDING = "node-drain-policy", "offline-replica-rebuilding"
+DRAIN_POLICY = "node-drain-policy"
+OFFLINE_REBUILDING = "offline-replica-rebuilding"
 SINGLE_REPLICAS = "docs/storage.md#a-database-on-single-replicas"
 
 # A detached volume reports nothing about its replicas. `holds` judges those.
-_VOLUMES = (
+_VOLUME_HEALTHY_CEL = (
     "object.status.robustness == 'healthy' || "
     "(object.status.state == 'detached' && object.status.robustness == 'unknown')"
 )
-# The disks of a deleted Node keep their last condition. One without disks stores nothing, so it may stay.
-_NODES = (
+# The disks of a deleted Node keep their last condition, so the Node's own condition is checked too. A deleted Node
+# without disks stores nothing, and passes.
+_NODE_HEALTHY_CEL = (
     "has(object.spec.disks) && size(object.spec.disks) > 0 ? "
     "object.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True') && object.spec.disks.all(name, "
     "object.status.diskStatus[name].conditions.exists(c, c.type == 'Ready' && c.status == 'True')) : "
     "object.status.conditions.exists(c, c.type == 'Ready' && (c.status == 'True' || c.reason == 'KubernetesNodeGone'))"
 )
-_MANAGERS = "object.status.numberReady > 0 && object.status.numberReady == object.status.desiredNumberScheduled"
+_MANAGERS_READY_CEL = (
+    "object.status.numberReady > 0 && object.status.numberReady == object.status.desiredNumberScheduled"
+)
 
 
 def profile(entry: Entry) -> Profile:
-    namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
-    after = "replace the wiped Longhorn disks" if wiped else "wait for the Longhorn disks to return"
-    changes = (
-        Grant(GROUP, ("nodes",), ("patch", "delete"), namespace),
-        Grant(GROUP, ("replicas",), ("delete",), namespace),
+    """Return what an entry `{kind: longhorn}` under `storage` in rollout.yaml expands to."""
+    namespace = entry.namespace
+    wiped = entry.disks is Disks.WIPED
+    after_summary = "replace the wiped Longhorn disks" if wiped else "wait for the Longhorn disks to return"
+    write_grants = (
+        Grant(group=GROUP, resources=("nodes",), verbs=("patch", "delete"), namespace=namespace),
+        Grant(group=GROUP, resources=("replicas",), verbs=("delete",), namespace=namespace),
     )
+
     return Profile(
-        checks=_checks(namespace),
+        checks=_health_checks(namespace),
         steps={
             Phase.BEFORE_MACHINE: Step("record the Node's Longhorn disks and tags"),
-            Phase.AFTER_MACHINE: Step(after, changes=wiped),
+            Phase.AFTER_MACHINE: Step(after_summary, changes=wiped),
         },
         waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
-        reads=tuple(_reads(namespace, wiped=wiped)),
-        changes=changes if wiped else (),
+        reads=tuple(_reader_grants(namespace, wiped=wiped)),
+        changes=write_grants if wiped else (),
         manual="on the old Longhorn Node, disable scheduling and delete the replicas of each wiped disk, if their "
         "volumes have others; then remove that disk and add it again, or delete the Node if its name is gone",
         without_drain=f"Longhorn's {DRAIN_POLICY} neither moves nor protects its replicas",
@@ -52,27 +60,57 @@ def profile(entry: Entry) -> Profile:
     )
 
 
-def _reads(namespace: str, *, wiped: bool) -> Iterator[Grant]:
-    yield Grant(GROUP, ("nodes", "replicas", "volumes"), ("list",), namespace)
+def _reader_grants(namespace: str, *, wiped: bool) -> Iterator[Grant]:
+    yield Grant(group=GROUP, resources=("nodes", "replicas", "volumes"), verbs=("list",), namespace=namespace)
     if wiped:
-        yield Grant(GROUP, ("settings",), ("get",), namespace, (OFFLINE_REBUILDING,))
+        yield Grant(
+            group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(OFFLINE_REBUILDING,)
+        )
     # `last-copy` depends on the drain policy only if the disks are kept.
-    yield Grant(GROUP, ("settings",), ("get",), namespace, (DRAIN_POLICY,), advisory=wiped)
-    yield Grant("", ("pods",), ("list",), namespace)
-    yield Grant("", ("nodes",), ("list",))
+    yield Grant(
+        group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(DRAIN_POLICY,), advisory=wiped
+    )
+    yield Grant(group="", resources=("pods",), verbs=("list",), namespace=namespace)
+    yield Grant(group="", resources=("nodes",), verbs=("list",))
     if wiped:
         yield from HEARTBEATS
 
 
-def _checks(namespace: str) -> tuple[Check, ...]:
+def _health_checks(namespace: str) -> tuple[Check, ...]:
     api = f"{GROUP}/{VERSION}"
-    volumes = ObjectCheck(api, "Volume", "volumes", _VOLUMES, namespace, secret=KUBECONFIGS, allow_empty=True)
-    nodes = ObjectCheck(api, "Node", "nodes", _NODES, namespace, secret=KUBECONFIGS)
-    managers = ObjectCheck("apps/v1", "DaemonSet", "daemonsets", _MANAGERS, namespace, MANAGER, secret=KUBECONFIGS)
-    # Longhorn polls a volume every 5 s and a disk every 30 s. Each attach and detach restarts the first check's time.
-    # A dead machine can fail all three until it is replaced. `last-copy` still holds one that has needed data.
+    volumes = ObjectCheck(
+        api_version=api,
+        kind="Volume",
+        resource="volumes",
+        expression=_VOLUME_HEALTHY_CEL,
+        namespace=namespace,
+        secret=KUBECONFIGS,
+        allow_empty=True,
+    )
+    nodes = ObjectCheck(
+        api_version=api,
+        kind="Node",
+        resource="nodes",
+        expression=_NODE_HEALTHY_CEL,
+        namespace=namespace,
+        secret=KUBECONFIGS,
+    )
+    managers = ObjectCheck(
+        api_version="apps/v1",
+        kind="DaemonSet",
+        resource="daemonsets",
+        expression=_MANAGERS_READY_CEL,
+        namespace=namespace,
+        name=MANAGER,
+        secret=KUBECONFIGS,
+    )
+
+    # Longhorn polls a volume every 5 s and a disk every 30 s, and each stable period covers several polls. The period
+    # of the volumes is shorter, because every attach and detach restarts it.
+    # A dead machine can fail all three checks until it is replaced, so a repair skips them. The precondition
+    # `last-copy` still holds a dead machine that has the only copy of some data.
     return (
-        Check("volumes", 30, volumes, skip_for_repair=True),
-        Check("disks", 60, nodes, skip_for_repair=True),
-        Check("managers", 60, managers, skip_for_repair=True),
+        Check("volumes", stable_seconds=30, source=volumes, skip_for_repair=True),
+        Check("disks", stable_seconds=60, source=nodes, skip_for_repair=True),
+        Check("managers", stable_seconds=60, source=managers, skip_for_repair=True),
     )

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from datetime import datetime
 
-from guards.kube.access import LEASE, Kind
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import created, instant, items, required, text
@@ -19,21 +19,22 @@ NODE = Kind("Node", GROUP, "nodes", (VERSION,))
 REPLICA = Kind("Replica", GROUP, "replicas", (VERSION,))
 VOLUME = Kind("Volume", GROUP, "volumes", (VERSION,))
 SETTING = Kind("Setting", GROUP, "settings", (VERSION,))
-_RENEWAL_SECONDS = 15
+_RENEWAL_WAIT_SECONDS = 15
 """A kubelet renews its Lease every 10 s."""
 
 
 def read_state(reader: Client, namespace: str) -> State:
     """Read Longhorn's objects, and the Nodes and managers that show whose status is current. Raises KubeError."""
-    kubernetes_nodes = dict(reader.list(core.NODE, "", "", _created_if_ready))
-    managers = reader.list(core.POD, namespace, f"app={MANAGER}", _ready_since)
+    kubernetes_nodes = dict(reader.list(core.NODE, CLUSTER_WIDE, ANY_LABELS, _parse_kubernetes_node))
+    managers = reader.list(core.POD, namespace, f"app={MANAGER}", _parse_manager_pod)
     ready_nodes = {name: created_at for name, created_at in kubernetes_nodes.items() if created_at}
     ready_managers = {node: ready_since for node, ready_since in managers if ready_since}
+
     return State(
         namespace=namespace,
-        nodes={node.name: node for node in reader.list(NODE, namespace, "", read_node)},
-        replicas=tuple(reader.list(REPLICA, namespace, "", read_replica)),
-        volumes={volume.name: volume for volume in reader.list(VOLUME, namespace, "", read_volume)},
+        nodes={node.name: node for node in reader.list(NODE, namespace, ANY_LABELS, read_node)},
+        replicas=tuple(reader.list(REPLICA, namespace, ANY_LABELS, read_replica)),
+        volumes={volume.name: volume for volume in reader.list(VOLUME, namespace, ANY_LABELS, read_volume)},
         present=frozenset(kubernetes_nodes),
         refreshed=refreshed(ready_nodes, ready_managers, reader.now()),
     )
@@ -49,20 +50,22 @@ def read_setting(reader: Client, namespace: str, name: str) -> str:
 
 def nodes_with_heartbeat(reader: Client, sleep: Callable[[float], None]) -> frozenset[str]:
     """Return the Nodes whose kubelet renews its Lease while this waits. It compares no clocks."""
-    before = dict(reader.list(LEASE, HEARTBEATS[0].namespace, "", _renewal))
-    sleep(_RENEWAL_SECONDS)
-    after = reader.list(LEASE, HEARTBEATS[0].namespace, "", _renewal)
+    before = dict(reader.list(LEASE, HEARTBEATS[0].namespace, ANY_LABELS, _parse_renewal))
+    sleep(_RENEWAL_WAIT_SECONDS)
+    after = reader.list(LEASE, HEARTBEATS[0].namespace, ANY_LABELS, _parse_renewal)
     return frozenset(name for name, renewal in after if before.get(name) != renewal)
 
 
-def _renewal(lease: Object) -> tuple[str, str]:
+def _parse_renewal(lease: Object) -> tuple[str, str]:
     return required(lease, "metadata", "name"), text(lease, "spec", "renewTime")
 
 
-def _created_if_ready(node: Object) -> tuple[str, datetime | None]:
+def _parse_kubernetes_node(node: Object) -> tuple[str, datetime | None]:
+    """Return the Node's name and its creation time. The time is None unless the Node is Ready."""
     return required(node, "metadata", "name"), created(node) if core.is_ready(node) else None
 
 
-def _ready_since(pod: Object) -> tuple[str, datetime | None]:
+def _parse_manager_pod(pod: Object) -> tuple[str, datetime | None]:
+    """Return the name of the pod's Node, and since when the pod is Ready. The time is None if it is not Ready."""
     ready = ready_condition(items(pod, "status", "conditions"))
     return text(pod, "spec", "nodeName"), instant(ready, "lastTransitionTime") if core.is_ready(pod) else None

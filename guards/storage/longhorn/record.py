@@ -12,15 +12,17 @@ from guards.kube.ports import Object
 from guards.storage.longhorn.state import Node
 from guards.storage.steps import Record, Refused
 
-_Identity = Annotated[str, Field(min_length=1)]
-_INHERITED = ("path", "diskType", "diskDriver", "storageReserved", "tags")
+_NonEmptyString = Annotated[str, Field(min_length=1)]
+_INHERITED_FIELDS = ("path", "diskType", "diskDriver", "storageReserved", "tags")
 """The fields of a disk's spec that are copied to the successor."""
 
 
 class RecordedDisk(BaseModel):
+    """A Longhorn disk as it was before its machine was removed."""
+
     model_config = ConfigDict(frozen=True, strict=True)
 
-    uuid: _Identity
+    uuid: _NonEmptyString
     schedulable: bool
     spec: Object
 
@@ -33,10 +35,12 @@ class RecordedDisk(BaseModel):
 
 
 class Recorded(BaseModel):
+    """A Longhorn Node as it was before its machine was removed."""
+
     model_config = ConfigDict(frozen=True, strict=True)
 
-    node: _Identity
-    uid: _Identity
+    node: _NonEmptyString
+    uid: _NonEmptyString
     schedulable: bool
     tags: list[str]
     disks: list[RecordedDisk]
@@ -52,8 +56,9 @@ def record_of(node: Node) -> Record:
     for disk in node.disks:
         if not disk.uuid:  # Longhorn could never read it, so it has no replicas
             continue
-        spec = {key: disk.spec[key] for key in _INHERITED if disk.spec.get(key) not in (None, "", [])}
+        spec = {key: disk.spec[key] for key in _INHERITED_FIELDS if disk.spec.get(key) not in (None, "", [])}
         disks.append(RecordedDisk(uuid=disk.uuid, schedulable=disk.schedulable, spec=spec))
+
     recorded = Recorded(node=node.name, uid=node.uid, schedulable=node.schedulable, tags=list(node.tags), disks=disks)
     return recorded.model_dump()
 

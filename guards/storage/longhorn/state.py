@@ -2,7 +2,7 @@
 
 The status of a Node's disks is written by the *manager*, Longhorn's pod on that Node. When the machine goes, the status
 keeps its last value, so a wiped disk can still look Ready. A Node therefore counts as *live* only once its manager has
-been Ready for SETTLE, and a replica counts as a *copy* only on a Ready disk of a live Node.
+been Ready for a while, and a replica counts as a *copy* only on a Ready disk of a live Node.
 """
 
 import json
@@ -17,7 +17,7 @@ from guards.kube.ports import Object
 SETTLE = timedelta(seconds=90)
 """How long a manager must have been Ready before its Node's status is trusted. It first reads the disks after 30 s."""
 INHERITED = "capi-rollout.github.io/inherited-from"
-"""The annotation of a Longhorn Node that got the disks and tags of the one with this UID."""
+"""Marks a Longhorn Node that was given its predecessor's disks and tags. The value is the predecessor's UID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +29,8 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Disk:
+    """One disk of a Longhorn Node."""
+
     name: str
     uuid: str
     """The identity that Longhorn first read from the disk. It stays when the disk is wiped. Empty until then."""
@@ -79,6 +81,8 @@ class Node:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replica:
+    """A Longhorn Replica: the data of one volume on one disk."""
+
     name: str
     uid: str
     version: str
@@ -98,10 +102,12 @@ class Volume:
     claim: str
     """`NAMESPACE/NAME`, or empty."""
     replicas: int
+    """The number of replicas that the spec asks for."""
     state: str
     faulted: bool
     strict_local: bool
     sharded: bool
+    """Whether the volume is erasure-coded instead of replicated."""
     engine: str
     offline_rebuilding: str
     node_tags: frozenset[str]
@@ -115,6 +121,8 @@ class Volume:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class State:
+    """Longhorn's objects in the workload cluster, as read at one moment."""
+
     namespace: str
     nodes: Mapping[str, Node]
     replicas: tuple[Replica, ...]
@@ -122,12 +130,13 @@ class State:
     present: frozenset[str]
     """The names of the Kubernetes Nodes."""
     refreshed: frozenset[str]
-    """Those on which a manager keeps the status of the disks up to date."""
+    """The names of the Nodes on which a manager keeps the status of the disks up to date."""
 
     def is_live(self, node: Node) -> bool:
         return node.ready.true and node.name in self.refreshed
 
     def is_gone(self, node: Node) -> bool:
+        """Return whether both Longhorn and Kubernetes say that the Kubernetes Node was deleted."""
         return node.ready.reason == "KubernetesNodeGone" and node.name not in self.present
 
     def holders(self, uuid: str) -> list[tuple[Node, Disk]]:

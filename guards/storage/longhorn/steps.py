@@ -7,6 +7,7 @@ disks, or `kept` waits for the disks to return. This module reads the state for 
 from dataclasses import replace
 from functools import partial
 
+from guards.kube.access import ANY_LABELS
 from guards.storage.capacity import Capacity
 from guards.storage.longhorn.changes import Change, Delete, expect
 from guards.storage.longhorn.kept import require_return
@@ -20,7 +21,8 @@ from guards.storage.steps import Action, Call, Record
 
 
 def record(call: Call) -> Record:
-    for node in call.reader.list(NODE, call.entry.namespace, "", read_node):
+    """Return the disks and tags of the machine's Longhorn Node, or an empty record if it has no such Node."""
+    for node in call.reader.list(NODE, call.entry.namespace, ANY_LABELS, read_node):
         if node.name == call.values["node"]:
             return record_of(node)
     return {}
@@ -38,25 +40,33 @@ def prepare(call: Call, record: Record) -> list[Action]:
 
 def discard(call: Call, record: Record) -> list[Action]:
     """Return the next changes that remove the wiped replicas and disks, and set up the successor's disks."""
-    old = parse_record(record)
+    recorded = parse_record(record)
     namespace = call.entry.namespace
-    # The next successor inherits from the first machine, and not from a successor that did not work.
+
+    # If the recorded machine was itself a successor that did not work, its disks and tags are not passed on: the next
+    # successor inherits those of the original machine. An empty name skips the inheritance.
     successor = "" if call.retried else call.values["successor_node"]
-    changes = next_changes(read_state(call.reader, namespace), old, successor)
+    changes = next_changes(read_state(call.reader, namespace), recorded, successor)
+
     deletes_a_replica = any(isinstance(change, Delete) and isinstance(change.target, Replica) for change in changes)
     if deletes_a_replica:
-        # A dead Node looks Ready for most of a minute, and for ever without a node lifecycle controller.
+        # The Node with the remaining replica may just have died, and would still look Ready for most of a minute. So
+        # decide again, trusting only the Nodes that are seen to send a heartbeat.
         live_nodes = nodes_with_heartbeat(call.reader, call.sleep)
         state = read_state(call.reader, namespace)
-        changes = next_changes(replace(state, refreshed=state.refreshed & live_nodes), old, successor)
-    return [Action(change.text, partial(_apply, call, change)) for change in changes]
+        changes = next_changes(replace(state, refreshed=state.refreshed & live_nodes), recorded, successor)
+
+    return [Action(change.text, partial(_apply_change, call, change)) for change in changes]
 
 
 def await_return(call: Call, record: Record) -> None:
-    require_return(read_state(call.reader, call.entry.namespace), parse_record(record), call.values["successor_node"])
+    """Raise Refused until the recorded disks are Ready again."""
+    state = read_state(call.reader, call.entry.namespace)
+    require_return(state, parse_record(record), call.values["successor_node"])
 
 
 def capacity(call: Call, record: Record) -> list[Capacity]:
+    """Count the usable disks that have taken the place of the recorded ones."""
     state = read_state(call.reader, call.entry.namespace)
     return [usable_capacity(state, parse_record(record), call.values["successor_node"])]
 
@@ -69,7 +79,7 @@ def release(call: Call, record: Record | None) -> list[Action]:
     return []
 
 
-def _apply(call: Call, change: Change) -> None:
+def _apply_change(call: Call, change: Change) -> None:
     """Apply a change to exactly the state of the object that it was decided on."""
     client = call.changer()
     namespace = call.entry.namespace

@@ -23,15 +23,19 @@ from guards.storage.steps import Refused
 
 
 def next_changes(state: State, old: Recorded, successor: str) -> list[Change]:
-    """Return nothing once all is done. `successor` is a Node name, or empty after a scale-down. Raises Refused."""
+    """Return the changes of the first unfinished stage, or none once all is done. Raise Refused to wait.
+
+    `successor` is the name of the successor's Node, or empty if no Node is to inherit, as after a scale-down.
+    """
     if successor:
-        inheritance = _inheritance(state, old, require_live_node(state, successor))
+        inheritance = _plan_inheritance(state, old, require_live_node(state, successor))
         if inheritance:
             return [inheritance]
-    dead_disks = {uuid for uuid in old.by_uuid if _is_dead(state, uuid)}
-    if deletions := _replica_deletions(state, dead_disks):
+
+    dead_disks = {uuid for uuid in old.by_uuid if _is_disk_dead(state, uuid)}
+    if deletions := _plan_replica_deletions(state, dead_disks):
         return deletions
-    if replacement := _disk_replacement(state, old, dead_disks):
+    if replacement := _plan_disk_replacement(state, old, dead_disks):
         return replacement
     return retirement(state, old)
 
@@ -42,7 +46,7 @@ def require_live_node(state: State, name: str) -> Node:
     if node is None or not state.is_live(node):
         raise Refused(
             f"Longhorn has no current status of Node {name}: its kubelet must be running, and its manager must have "
-            f"been Ready for {SETTLE.seconds}s. Next: {_managers(state)}"
+            f"been Ready for {SETTLE.seconds}s. Next: {_list_managers_command(state)}"
         )
     return node
 
@@ -52,23 +56,25 @@ def has_inherited(node: Node, old: Recorded) -> bool:
     return old.uid in (node.uid, node.annotations.get(INHERITED))
 
 
-def _inheritance(state: State, old: Recorded, node: Node) -> Patch | None:
+def _plan_inheritance(state: State, old: Recorded, node: Node) -> Patch | None:
+    """Return the patch that gives the successor the recorded disks, or None once Longhorn has read them all."""
     _require_synced(state, node)
     if not has_inherited(node, old):
         existing_paths = {disk.path for disk in node.disks}
-        added = (disk.spec for disk in old.disks if path_of(disk.spec) not in existing_paths)
-        return _unless_it_formats(state, changes.inherit(node, old), added)
+        added_specs = (disk.spec for disk in old.disks if path_of(disk.spec) not in existing_paths)
+        return _require_safe_formatting(state, changes.inherit(node, old), added_specs)
+
     recorded_paths = {path_of(disk.spec) for disk in old.disks}
     for disk in node.disks:
         if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
                 f"Longhorn cannot read disk {disk.path} of Node {node.name}: {disk.ready.message or 'no status yet'}. "
-                f"Next: mount it, or change it with {_edit(state, node)}"
+                f"Next: mount it, or change it with {_edit_command(state, node)}"
             )
     return None
 
 
-def _is_dead(state: State, uuid: str) -> bool:
+def _is_disk_dead(state: State, uuid: str) -> bool:
     """Return True if the disk is wiped or gone, and False if it has survived. Raise Refused if that is uncertain."""
     if state.serving(uuid):
         return False
@@ -79,27 +85,29 @@ def _is_dead(state: State, uuid: str) -> bool:
         if not disk.is_wiped:
             raise Refused(
                 f"Disk {disk.path} ({uuid}) of Longhorn Node {node.name} is neither back nor reported as wiped: "
-                f"{disk.ready.message or 'no status'}. Next: mount it, or remove it with {_edit(state, node)}"
+                f"{disk.ready.message or 'no status'}. Next: mount it, or remove it with {_edit_command(state, node)}"
             )
     return True
 
 
-def _replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
+def _plan_replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
     """Return the deletions of the replicas on these disks. Raise Refused if one may be alive or needed."""
-    lost = [replica for replica in state.replicas if replica.disk in dead_disks]
-    to_delete = [replica for replica in lost if not replica.deleting]
+    lost_replicas = [replica for replica in state.replicas if replica.disk in dead_disks]
+    to_delete = [replica for replica in lost_replicas if not replica.deleting]
     if running := [replica.name for replica in to_delete if replica.running]:
         raise Refused(
             f"Longhorn reports the replicas {', '.join(running)} as running, although their disk is gone. "
             f"Next: {kubectl(state.namespace, 'describe', 'replicas', *running)}"
         )
+
     if volumes := state.without_copy(to_delete):
         cause = f"No healthy replica on a Ready disk is left of the Longhorn volumes {', '.join(volumes)}"
         rescue = inspection("bring back a Node or disk that has one", kubectl(state.namespace, "get", "replicas"))
         restore = Remedy(f"if none comes back, delete {', '.join(volumes)}, and restore their backups")
-        raise Refused(cause, remedies=(rescue, *_recreation(state, to_delete), restore))
-    if lost and not to_delete:  # the next stage removes their disks, which must be empty by then
-        names = [replica.name for replica in lost]
+        raise Refused(cause, remedies=(rescue, *_recreate_database_remedies(state, to_delete), restore))
+
+    if lost_replicas and not to_delete:  # the next stage removes their disks, which must be empty by then
+        names = [replica.name for replica in lost_replicas]
         raise Refused(
             f"Longhorn is still deleting the replicas {', '.join(names)}. "
             f"Next: {kubectl(state.namespace, 'describe', 'replicas', *names)}"
@@ -107,12 +115,12 @@ def _replica_deletions(state: State, dead_disks: set[str]) -> list[Change]:
     return [changes.delete_replica(replica) for replica in to_delete]
 
 
-def _recreation(state: State, lost: list[Replica]) -> list[Remedy]:
+def _recreate_database_remedies(state: State, lost_replicas: list[Replica]) -> list[Remedy]:
     """Return the remedy for a lost volume with a single replica, which a database may be able to recreate.
 
     Longhorn refuses to delete a volume's only replica, and to remove its disk. So the volume itself must go.
     """
-    for replica in lost:
+    for replica in lost_replicas:
         volume = state.volumes.get(replica.volume)
         if volume is None or not state.without_copy([replica]):
             continue
@@ -123,7 +131,7 @@ def _recreation(state: State, lost: list[Replica]) -> list[Remedy]:
     return []
 
 
-def _disk_replacement(state: State, old: Recorded, dead_disks: set[str]) -> list[Change]:
+def _plan_disk_replacement(state: State, old: Recorded, dead_disks: set[str]) -> list[Change]:
     """Return the next change that replaces these disks by empty ones."""
     for node in state.nodes.values():
         if state.is_gone(node):  # `retirement` deletes it with its disks
@@ -131,11 +139,12 @@ def _disk_replacement(state: State, old: Recorded, dead_disks: set[str]) -> list
         disks = [disk for disk in node.disks if disk.uuid in dead_disks]
         if not disks:
             continue
+
         _require_synced(state, node)
         if any(disk.schedulable for disk in disks):  # Longhorn removes only a disabled disk
             return [changes.disable_disks(node, disks)]
         swap = changes.swap_disks(node, disks, old)
-        return [_unless_it_formats(state, swap, [disk.spec for disk in disks])]
+        return [_require_safe_formatting(state, swap, [disk.spec for disk in disks])]
     return []
 
 
@@ -145,8 +154,9 @@ def retirement(state: State, old: Recorded) -> list[Change]:
     if node is None or node.uid != old.uid or node.name in state.present:
         return []
     if not state.is_gone(node):
-        raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_managers(state)}")
+        raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_list_managers_command(state)}")
     _require_synced(state, node)
+
     unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in old.by_uuid]
     replicas = [replica.name for replica in state.replicas if replica.node == node.name]
     if unrecorded_disks or replicas:
@@ -155,13 +165,18 @@ def retirement(state: State, old: Recorded) -> list[Change]:
             "Next: if their data exists elsewhere, delete the Node's replicas, and run: "
             + commands(state.namespace, changes.retire(node))
         )
+
     # Longhorn deletes the Node itself when it changes, but gives up after three refusals of its own webhook.
     return [changes.disable_node(node) if node.schedulable else changes.delete_node(node)]
 
 
-def _unless_it_formats(state: State, patch: Patch, added: Iterable[Object]) -> Patch:
-    """Leave a patch to a person if Longhorn would format a device whose path may mean another one by now."""
-    devices = [path_of(spec) for spec in added if is_block(spec)]
+def _require_safe_formatting(state: State, patch: Patch, added_specs: Iterable[Object]) -> Patch:
+    """Return the patch, or raise Refused if it could make Longhorn format the wrong device.
+
+    Longhorn formats each block device that it is given. A path such as /dev/sdb may name another disk on the
+    successor, so a person must check it first.
+    """
+    devices = [path_of(spec) for spec in added_specs if is_block(spec)]
     ambiguous = [path for path in devices if not path.startswith("/dev/disk/by-id/")]
     if ambiguous:
         raise Refused(
@@ -176,8 +191,8 @@ def _require_synced(state: State, node: Node) -> None:
     """Raise Refused while the Node's spec and status list different disks, because Longhorn then rejects changes."""
     if node.unsynced and state.is_gone(node):
         # No manager will update the status, so the patch makes it list exactly the disks of the spec.
-        wanted = {disk.name for disk in node.disks}
-        status: Object = {"diskStatus": {name: {} if name in wanted else None for name in sorted(node.unsynced)}}
+        names_in_spec = {disk.name for disk in node.disks}
+        status: Object = {"diskStatus": {name: {} if name in names_in_spec else None for name in sorted(node.unsynced)}}
         raise Refused(
             f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "
             f"Next: {merge_command(state.namespace, 'nodes', node.name, {'status': status})} --subresource=status"
@@ -189,9 +204,9 @@ def _require_synced(state: State, node: Node) -> None:
         )
 
 
-def _managers(state: State) -> str:
+def _list_managers_command(state: State) -> str:
     return f"kubectl -n {state.namespace} get pods -o wide -l app={MANAGER}"
 
 
-def _edit(state: State, node: Node) -> str:
+def _edit_command(state: State, node: Node) -> str:
     return kubectl(state.namespace, "edit", "nodes", node.name)

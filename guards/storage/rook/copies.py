@@ -5,7 +5,7 @@ Only Rook's objects are read. The step before each machine asks Ceph itself, and
 
 from collections import Counter
 
-from guards.kube.access import Kind
+from guards.kube.access import ANY_LABELS, Kind
 from guards.kube.api.client import Client
 from guards.kube.ports import Object
 from guards.shared.storage import Disks, Entry
@@ -28,55 +28,63 @@ POOL_OWNERS = (
     Kind("CephFilesystem", "ceph.rook.io", "cephfilesystems", ("v1",)),
     Kind("CephObjectStore", "ceph.rook.io", "cephobjectstores", ("v1",)),
 )
+"""The kinds of Rook's objects that define Ceph pools."""
 
 
 def copies(entry: Entry, reader: Client) -> Copies:
+    """Read Rook's objects, and return its claims, the holds on its Nodes, and the copies that Ceph lacks."""
     namespace = entry.namespace
-    covered = _covered_claims(entry, reader)
+    covered_claims = _covered_claims(entry, reader)
     monitors = read_daemons(reader, namespace, MONITORS)
     osds = read_daemons(reader, namespace, OSDS)
 
     # A monitor's store is on the system disk or on a claim, so it counts as wiped whatever `disks` says.
-    last = list(holds.lost_quorums(namespace, monitors, count_monitors(reader, namespace)))
+    node_holds = list(holds.lost_quorums(namespace, monitors, count_monitors(reader, namespace)))
     if entry.disks is Disks.WIPED:
         osds_per_node = Counter(osd.node for osd in osds)
         for kind in POOL_OWNERS:
-            for owner in reader.list(kind, namespace, "", dict):
-                last += holds.lost_pools(kind.name, owner, osds_per_node)
+            for owner in reader.list(kind, namespace, ANY_LABELS, dict):
+                node_holds += holds.lost_pools(kind.name, owner, osds_per_node)
 
     obstacles: list[setup.Obstacle] = []
-    missing: list[Shortage] = []
-    for cluster_health in reader.list(CEPH_CLUSTER, namespace, "", health):
+    shortages: list[Shortage] = []
+    for cluster_health in reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, health):
         obstacles += setup.lasting_warnings(namespace, cluster_health)
-        missing += holds.shortages(namespace, cluster_health)
+        shortages += holds.shortages(namespace, cluster_health)
     obstacles += setup.stranded_monitors(namespace, monitors)
     for obstacle in obstacles:
-        last += holds.of_obstacle(namespace, obstacle, osds)
-    if not any(reader.list(POD, namespace, TOOLBOX, is_ready)):
-        pinned = [osd for osd in osds if osd.pinned]  # a portable OSD needs no step, and so no toolbox
-        last += holds.of_obstacle(namespace, setup.missing_toolbox(namespace), pinned)
+        node_holds += holds.of_obstacle(namespace, obstacle, osds)
+
+    has_toolbox = any(reader.list(POD, namespace, TOOLBOX, is_ready))
+    if not has_toolbox:
+        pinned_osds = [osd for osd in osds if osd.pinned]  # a portable OSD needs no step, and so no toolbox
+        node_holds += holds.of_obstacle(namespace, setup.missing_toolbox(namespace), pinned_osds)
+
     data_nodes = frozenset(osd.node for osd in osds if osd.pinned)
-    return Copies(covered, tuple(last), missing=tuple(missing), data_nodes=data_nodes)
+    return Copies(covered=covered_claims, last=tuple(node_holds), missing=tuple(shortages), data_nodes=data_nodes)
 
 
 def _covered_claims(entry: Entry, reader: Client) -> frozenset[str]:
+    """Return the claims, as `NAMESPACE/NAME`, of the Ceph daemons that a rollout can handle by itself."""
     apps = [MONITORS]
     if entry.disks is not Disks.WIPED:  # the claim of a wiped OSD would have to go, and the step deletes none
         apps.append(OSDS)
+
     names = []
     for app in apps:
-        for claims in reader.list(DEPLOYMENT, entry.namespace, app, _claims):
+        for claims in reader.list(DEPLOYMENT, entry.namespace, app, _claim_names):
             names += claims
     return frozenset(f"{entry.namespace}/{name}" for name in names)
 
 
-def _claims(deployment: Object) -> list[str]:
+def _claim_names(deployment: Object) -> list[str]:
     volumes = deployment["spec"]["template"]["spec"].get("volumes", ())
     return [volume["persistentVolumeClaim"]["claimName"] for volume in volumes if "persistentVolumeClaim" in volume]
 
 
 def count_monitors(reader: Client, namespace: str) -> int:
-    return len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claims))
+    """Return the number of monitor Deployments, whether or not their pods run."""
+    return len(reader.list(DEPLOYMENT, namespace, f"{MONITORS},!mon_canary", _claim_names))
 
 
 def read_daemons(reader: Client, namespace: str, app: str) -> list[Daemon]:

@@ -15,24 +15,31 @@ from guards.storage.rook.maps import OsdMap, groups, named, osd_map, others_down
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import Refused
 
-_POLLS, _POLL_SECONDS = 8, 2
+_MAX_POLLS = 8
+_POLL_SECONDS = 2
 """The manager takes in the OSDs' reports every 2 to 5 seconds."""
 
 
-def why_unproven(toolbox: Toolbox, current: OsdMap, leaving: Collection[str], sleep: Callable[[float], None]) -> str:
+def why_unproven(
+    toolbox: Toolbox, current_map: OsdMap, leaving_uuids: Collection[str], sleep: Callable[[float], None]
+) -> str:
     """Return why the OSDs with these UUIDs may still be needed. Empty if they are not."""
     if not toolbox.read("mgr", "stat")["available"]:
         return "no manager is active, so the states of the placement groups are unknown"
-    if down := others_down(current, leaving):
+    if down := others_down(current_map, leaving_uuids):
         return f"{named(down)} of another machine is down"
-    staying = [osd for osd in current.osds if osd.up and osd.uuid not in leaving]
-    sent = _request_reports(toolbox)
-    if silent := [osd for osd in staying if osd.number not in sent]:  # the map still shows a hung OSD as up
-        return f"{named(silent)} of another machine does not answer"
-    for _ in range(_POLLS):
-        received = _received_reports(toolbox)
-        if all(received.get(osd.number, 0) >= sent[osd.number] for osd in staying):
-            return why_needed(current, groups(toolbox.read("pg", "ls")), {osd.number for osd in staying})
+
+    remaining_osds = [osd for osd in current_map.osds if osd.up and osd.uuid not in leaving_uuids]
+    sent_sequences = _request_reports(toolbox)
+    unresponsive = [osd for osd in remaining_osds if osd.number not in sent_sequences]
+    if unresponsive:  # the map still shows a hung OSD as up
+        return f"{named(unresponsive)} of another machine does not answer"
+
+    for _ in range(_MAX_POLLS):
+        received_sequences = _received_reports(toolbox)
+        if all(received_sequences.get(osd.number, 0) >= sent_sequences[osd.number] for osd in remaining_osds):
+            placement_groups = groups(toolbox.read("pg", "ls"))
+            return why_needed(current_map, placement_groups, {osd.number for osd in remaining_osds})
         sleep(_POLL_SECONDS)
     return "the manager has not received the current statistics of every OSD"
 
@@ -51,11 +58,11 @@ def _received_reports(toolbox: Toolbox) -> dict[int, int]:
 
 def map_of(toolbox: Toolbox, fsid: str) -> OsdMap:
     """Read the OSD map. Raise Refused if it is of another Ceph cluster than the recorded one."""
-    current = osd_map(toolbox.read("osd", "dump"))
-    if current.fsid != fsid:
+    current_map = osd_map(toolbox.read("osd", "dump"))
+    if current_map.fsid != fsid:
         raise Refused(
-            f"the toolbox in {toolbox.namespace} reaches Ceph cluster {current.fsid}, but the OSDs were recorded in "
-            f"{fsid}. Next: compare {toolbox.by_hand('fsid')} with the CephCluster's status",
+            f"the toolbox in {toolbox.namespace} reaches Ceph cluster {current_map.fsid}, but the OSDs were recorded "
+            f"in {fsid}. Next: compare {toolbox.by_hand('fsid')} with the CephCluster's status",
             final=True,
         )
-    return current
+    return current_map

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.wording import few
+from guards.kube.access import ANY_LABELS
 from guards.kube.api.client import Client
 from guards.kube.fields import instant
 from guards.kube.ports import Object
@@ -31,50 +32,58 @@ from guards.storage.rook.objects import (
 )
 from guards.storage.rook.profile import STATUS_SECONDS
 
-_ALARMING = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN", "error")
+_ALARMING_CODES = ("OBJECT_UNFOUND", "PG_DAMAGED", "PG_AVAILABILITY", "MGR_DOWN", "error")
 """The health codes that one missing host does not explain. Rook reports `error` if it cannot reach Ceph."""
 
 
 def lost_by(wipe: Wipe, entry: Entry, reader: Client) -> Iterator[LastCopy]:
+    """Yield each reason why Ceph may still need a monitor or an OSD on the host."""
     namespace = entry.namespace
-    look = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
-    for name, text in (*_of_monitors(wipe, namespace, reader), *_of_osds(wipe, namespace, reader)):
-        yield LastCopy(wipe.node, f"{namespace}/{name}", text, (look,))
+    inspect = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
+    for name, text in (*_check_monitors(wipe, namespace, reader), *_check_osds(wipe, namespace, reader)):
+        yield LastCopy(wipe.node, f"{namespace}/{name}", text, remedies=(inspect,))
 
 
-def _of_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
+def _check_monitors(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
     """Yield a name for waivers and a cause, if the monitors have no majority without the hosts to be wiped."""
     monitors = read_daemons(reader, namespace, MONITORS)
     total = max(len(monitors), count_monitors(reader, namespace))
-    staying = [monitor for monitor in monitors if monitor.node not in wipe.leaving]
-    if len(staying) < total and 2 * sum(monitor.ready for monitor in staying) <= total:
+    remaining = [monitor for monitor in monitors if monitor.node not in wipe.leaving]
+    has_quorum = 2 * sum(monitor.ready for monitor in remaining) > total
+    if len(remaining) < total and not has_quorum:
         yield "rook-ceph-mon", f"the monitors of Ceph in {namespace} have no quorum on the other Nodes"
 
 
-def _of_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
+def _check_osds(wipe: Wipe, namespace: str, reader: Client) -> Iterator[tuple[str, str]]:
     """Yield a name for waivers and a cause, for each sign that Ceph may still need the OSDs on those hosts."""
     osds = reader.list(DEPLOYMENT, namespace, OSDS, osd_deployment)
     pods = {f"rook-ceph-osd-{pod.name}": pod for pod in read_daemons(reader, namespace, OSDS)}
-    leaving = [osd for osd in osds if _may_be_leaving(osd, pods.get(osd.name), wipe)]
-    if not leaving:
+    leaving_osds = [osd for osd in osds if _may_be_leaving(osd, pods.get(osd.name), wipe)]
+    if not leaving_osds:
         return
-    missing = [osd for osd in osds if osd in leaving or not (pods[osd.name].ready if osd.name in pods else osd.running)]
-    names = few(osd.name for osd in missing)
+
+    missing_osds = [osd for osd in osds if osd in leaving_osds or not _is_running(osd, pods.get(osd.name))]
+    names = few(osd.name for osd in missing_osds)
     for kind in POOL_OWNERS:
-        for owner in reader.list(kind, namespace, "", dict):
-            if not all(_can_spare(pool, missing) for pool in holds.pools_of(owner)):
+        for owner in reader.list(kind, namespace, ANY_LABELS, dict):
+            if not all(_can_spare(pool, missing_osds) for pool in holds.pools_of(owner)):
                 name = owner["metadata"]["name"]
                 yield name, f"{kind.name} {namespace}/{name} may have no complete copy without {names}"
 
-    clusters = reader.list(CEPH_CLUSTER, namespace, "", dict)
+    clusters = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, dict)
     if not clusters:
         yield "rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs"
     for cluster in clusters:
-        if cause := _why_unsafe(cluster, reader.now()):
+        if cause := _find_health_risk(cluster, reader.now()):
             yield health(cluster).cluster, f"Ceph in {namespace} {cause}"
 
 
+def _is_running(osd: OsdDeployment, pod: Daemon | None) -> bool:
+    return pod.ready if pod else osd.running
+
+
 def _may_be_leaving(osd: OsdDeployment, pod: Daemon | None, wipe: Wipe) -> bool:
+    """Return whether the OSD's disk may be in one of the hosts that are to be wiped."""
     if not osd.selector:  # it is portable, so its volume is on no host
         return False
     if pod is not None:
@@ -82,14 +91,17 @@ def _may_be_leaving(osd: OsdDeployment, pod: Daemon | None, wipe: Wipe) -> bool:
     return not osd.running or osd.selector.get(HOSTNAME) in wipe.leaving
 
 
-def _can_spare(pool: Object, missing: Sequence[OsdDeployment]) -> bool:
-    """Return whether a Ceph pool keeps all its data without the `missing` OSDs."""
+def _can_spare(pool: Object, missing_osds: Sequence[OsdDeployment]) -> bool:
+    """Return whether a Ceph pool keeps all its data without these OSDs."""
     spare = holds.spare_copies(pool)
-    domains = {osd.name if pool.get("failureDomain") == "osd" else osd.host or osd.name for osd in missing}
-    return spare is None or len(domains) <= spare
+    if pool.get("failureDomain") == "osd":
+        lost_domains = {osd.name for osd in missing_osds}
+    else:
+        lost_domains = {osd.host or osd.name for osd in missing_osds}
+    return spare is None or len(lost_domains) <= spare
 
 
-def _why_unsafe(cluster: Object, now: datetime) -> str:
+def _find_health_risk(cluster: Object, now: datetime) -> str:
     """Return why the CephCluster's health forbids the wipe, or "" if it does not.
 
     Unlike Rook's other objects, the health covers pools that were made by hand, and a failed disk under a running OSD.
@@ -97,5 +109,5 @@ def _why_unsafe(cluster: Object, now: datetime) -> str:
     checked_at = instant(cluster, "status", "ceph", "lastChecked")
     if checked_at is None or now - checked_at >= timedelta(seconds=STATUS_SECONDS):
         return "has no current status, so Rook's operator may be down"
-    codes = [code for code in health(cluster).codes if code in _ALARMING]
+    codes = [code for code in health(cluster).codes if code in _ALARMING_CODES]
     return f"reports {', '.join(codes)}" if codes else ""

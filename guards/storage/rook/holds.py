@@ -18,28 +18,29 @@ from guards.storage.rook.objects import (
 )
 
 
-def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployments: int) -> Iterator[LastCopy]:
+def lost_quorums(namespace: str, monitors: Sequence[Daemon], deployment_count: int) -> Iterator[LastCopy]:
     """Yield the Nodes without whose monitors no majority is Ready. Rook needs one to replace a monitor.
 
     A monitor whose pod has no Node still counts towards the total, so that comes from the Deployments too.
     """
-    total = max(len(monitors), deployments)
+    total = max(len(monitors), deployment_count)
     for node in sorted({monitor.node for monitor in monitors}):
         survivors = sum(monitor.ready for monitor in monitors if monitor.node != node)
         if 2 * survivors <= total:
             text = f"Ceph in {namespace} loses its quorum with the monitor on Node {node}"
             fix = safe("wait if a monitor is down, or set the CephCluster's spec.mon.count to 3, on different Nodes")
-            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, (fix,))
+            yield LastCopy(node, f"{namespace}/rook-ceph-mon", text, remedies=(fix,))
 
 
 def lost_pools(kind: str, owner: Object, osds_per_node: Mapping[str, int]) -> Iterator[LastCopy]:
     """Yield the Nodes that may have more copies or shards of an object than one of the owner's pools can lose."""
     name = f"{owner['metadata']['namespace']}/{owner['metadata']['name']}"
-    for node, count in sorted(osds_per_node.items()):
+    for node, osd_count in sorted(osds_per_node.items()):
         for pool in pools_of(owner):
-            if cause := _weakness(pool, count):
+            if cause := _describe_weakness(pool, osd_count):
                 text = f"{kind} {name} {cause}, so Node {node} may hold its only copy"
-                yield LastCopy(node, name, text, (safe(f"give the pool of {name} size 3 and failureDomain host"),))
+                fix = safe(f"give the pool of {name} size 3 and failureDomain host")
+                yield LastCopy(node, name, text, remedies=(fix,))
                 break
 
 
@@ -53,11 +54,11 @@ def spare_copies(pool: Object) -> int | None:
     """Return how many copies or shards of an object the pool can lose. None if no pool is defined here."""
     if size := pool.get("replicated", {}).get("size"):
         return int(size) - 1
-    coded = pool.get("erasureCoded", {})
-    return int(coded.get("codingChunks", 0)) if coded.get("dataChunks") else None
+    erasure_coding = pool.get("erasureCoded", {})
+    return int(erasure_coding.get("codingChunks", 0)) if erasure_coding.get("dataChunks") else None
 
 
-def _weakness(pool: Object, osds_on_node: int) -> str:
+def _describe_weakness(pool: Object, osds_on_node: int) -> str:
     """Return why the pool could lose data with a Node that has this many OSDs, or "" if it could not."""
     spare = spare_copies(pool)
     if spare is None:
@@ -70,15 +71,15 @@ def _weakness(pool: Object, osds_on_node: int) -> str:
 
 
 def of_obstacle(namespace: str, obstacle: setup.Obstacle, osds: Sequence[Daemon]) -> Iterator[LastCopy]:
-    """Yield a hold for each Node that has one of these OSDs."""
+    """Turn a fault in Rook's setup into a hold on each Node that has one of these OSDs."""
     name, cause, remedies = obstacle
     for node in sorted({osd.node for osd in osds}):
-        yield LastCopy(node, f"{namespace}/{name}", cause, remedies, "storage-setup")
+        yield LastCopy(node, f"{namespace}/{name}", cause, remedies=remedies, rule="storage-setup")
 
 
 def shortages(namespace: str, state: Health) -> Iterator[Shortage]:
     """Yield the health codes, muted or not, by which Ceph reports a missing copy."""
-    look = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
+    inspect = inspection("see what Ceph lacks", ceph_command(namespace, "health detail"))
     for code in ("OBJECT_UNFOUND", "PG_DEGRADED", "OSD_DOWN"):
         if code in state.codes:
-            yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", look)
+            yield Shortage(f"Ceph in {namespace} last reported {code} ({state.codes[code]})", inspect)

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from guards.kube.ports import Object
 
-_DOUBTFUL = frozenset({"stale", "laggy", "inconsistent", "recovery_unfound", "backfill_unfound"})
+_DOUBTFUL_STATES = frozenset({"stale", "laggy", "inconsistent", "recovery_unfound", "backfill_unfound"})
 """The states in which even an active placement group may lack a good copy."""
 
 
@@ -22,6 +22,7 @@ class Osd:
     has_data: bool
     """Whether Ceph expects data on it: it is `in`, and has been up once."""
     noout: bool
+    """Whether it has the flag that keeps Ceph from moving its data elsewhere while it is down."""
 
     def __str__(self) -> str:
         return f"osd.{self.number}"
@@ -42,6 +43,7 @@ class OsdMap:
     osds: tuple[Osd, ...]
     pools: Mapping[int, Pool]
     noout_buckets: frozenset[str]
+    """The names of the CRUSH buckets, such as hosts, that have the flag `noout`."""
 
     def having(self, uuids: Collection[str]) -> list[Osd]:
         """Return the OSDs that have one of these UUIDs."""
@@ -67,13 +69,13 @@ class Group:
 
 def osd_map(dump: Object) -> OsdMap:
     """Parse `ceph osd dump`."""
-    osds = (_osd(row) for row in dump["osds"])
+    osds = (_parse_osd(row) for row in dump["osds"])
     pools = {row["pool"]: Pool(row["pool_name"], row["min_size"], row["pg_num"]) for row in dump["pools"]}
     noout_buckets = frozenset(name for name, flags in dump["crush_node_flags"].items() if "noout" in flags)
-    return OsdMap(dump["fsid"], tuple(osds), pools, noout_buckets)
+    return OsdMap(fsid=dump["fsid"], osds=tuple(osds), pools=pools, noout_buckets=noout_buckets)
 
 
-def _osd(row: Object) -> Osd:
+def _parse_osd(row: Object) -> Osd:
     return Osd(
         number=row["osd"],
         uuid=row["uuid"],
@@ -87,43 +89,53 @@ def groups(listing: Object) -> list[Group]:
     """Parse `ceph pg ls`."""
     if not listing["pg_ready"]:  # the manager has not heard from all OSDs yet
         return []
-    return [_group(stats) for stats in listing.get("pg_stats", ())]
+    return [_parse_group(stats) for stats in listing.get("pg_stats", ())]
 
 
-def _group(stats: Object) -> Group:
+def _parse_group(stats: Object) -> Group:
     states = frozenset(stats["state"].split("+"))
+
     # As in `ceph osd ok-to-stop`. A shard of an erasure-coded pool is written as `OSD(SHARD)`.
     complete = stats["avail_no_missing"] if "degraded" in states else stats["acting"]
     copies = {}
     for holder in complete:
         osd, _, shard = str(holder).partition("(")
         copies[int(osd)] = shard or osd
+
     pool = int(stats["pgid"].partition(".")[0])
-    return Group(stats["pgid"], pool, states, copies, stats["stat_sum"]["num_objects_unfound"] > 0)
+    return Group(
+        name=stats["pgid"],
+        pool=pool,
+        states=states,
+        complete=copies,
+        unfound=stats["stat_sum"]["num_objects_unfound"] > 0,
+    )
 
 
-def others_down(current: OsdMap, leaving: Collection[str]) -> list[Osd]:
+def others_down(current_map: OsdMap, leaving_uuids: Collection[str]) -> list[Osd]:
     """Return the OSDs that should have data and are down, apart from those with these UUIDs."""
-    return [osd for osd in current.osds if osd.has_data and not osd.up and osd.uuid not in leaving]
+    return [osd for osd in current_map.osds if osd.has_data and not osd.up and osd.uuid not in leaving_uuids]
 
 
-def why_needed(current: OsdMap, all_groups: Sequence[Group], staying: Collection[int]) -> str:
+def why_needed(current_map: OsdMap, all_groups: Sequence[Group], staying: Collection[int]) -> str:
     """Return why the data may need more than the `staying` OSDs. Empty if every pool has `min_size` copies on them."""
-    for number, pool in current.pools.items():
+    for number, pool in current_map.pools.items():
         pool_groups = [group for group in all_groups if group.pool == number]
         if len(pool_groups) < pool.groups:
             return f"the manager knows {len(pool_groups)} of the {pool.groups} placement groups of pool {pool.name}"
         for group in pool_groups:
-            if risk := _risk(group, pool, staying):
+            if risk := _find_group_risk(group, pool, staying):
                 return f"placement group {group.name} of pool {pool.name} {risk}"
     return ""
 
 
-def _risk(group: Group, pool: Pool, staying: Collection[int]) -> str:
-    if "active" not in group.states or group.states & _DOUBTFUL:
+def _find_group_risk(group: Group, pool: Pool, staying: Collection[int]) -> str:
+    """Return why the placement group is not safe with only the `staying` OSDs, or "" if it is."""
+    if "active" not in group.states or group.states & _DOUBTFUL_STATES:
         return f"is {'+'.join(sorted(group.states))}"
     if group.unfound:
         return "has unfound objects"
+
     copies = {copy for osd, copy in group.complete.items() if osd in staying}  # duplicates of a shard count once
     if len(copies) < pool.min_size:
         return f"has {len(copies)} complete copies on other OSDs, and needs {pool.min_size}"

@@ -20,52 +20,53 @@ from guards.storage.steps import Action
 MARK = "capi-rollout/noout/"
 """The prefix of the keys. The OSD's UUID follows."""
 MUTED_FOR = "24h"
-"""After this, the flag of a run that was killed shows in Ceph's health."""
+"""The mute expires, so that a flag which a killed run has left behind shows in Ceph's health again."""
 
 
-def setting(toolbox: Toolbox, current: OsdMap, uuids: Collection[str]) -> list[Action]:
-    """Return what sets the flag on these OSDs, and mutes its warning."""
+def setting(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str]) -> list[Action]:
+    """Return the actions that set `noout` on the OSDs with these UUIDs, and mute Ceph's warning about the flag."""
     # A flag that somebody else has set gets no mark, so that it is not cleared later.
-    unflagged = [osd for osd in current.having(uuids) if not osd.noout]
-    actions = [Action(f"set noout on {osd} ({osd.uuid})", partial(_set, toolbox, osd)) for osd in unflagged]
-    flagged_earlier = [osd for osd in current.having(_marked(toolbox)) if osd.noout]
+    unflagged = [osd for osd in current_map.having(uuids) if not osd.noout]
+    actions = [Action(f"set noout on {osd} ({osd.uuid})", partial(_set_flag, toolbox, osd)) for osd in unflagged]
+
+    flagged_earlier = [osd for osd in current_map.having(_read_marked_uuids(toolbox)) if osd.noout]
     # An earlier attempt may have ended between setting the flag and muting the warning.
-    if unflagged or (flagged_earlier and not _warning(toolbox).get("muted")):
-        expected = {f"{osd} has flags noout" for osd in (*flagged_earlier, *unflagged)}
-        actions.append(Action("mute the warning about it", partial(_mute, toolbox, expected)))
+    if unflagged or (flagged_earlier and not _read_flag_warning(toolbox).get("muted")):
+        expected_messages = {f"{osd} has flags noout" for osd in (*flagged_earlier, *unflagged)}
+        actions.append(Action("mute the warning about it", partial(_mute_warning, toolbox, expected_messages)))
     return actions
 
 
-def clearing(toolbox: Toolbox, current: OsdMap, uuids: Collection[str] | None) -> list[Action]:
-    """Return what clears our flag from these OSDs, or from all (None)."""
-    marked = _marked(toolbox)
+def clearing(toolbox: Toolbox, current_map: OsdMap, uuids: Collection[str] | None) -> list[Action]:
+    """Return the actions that clear our `noout` from the OSDs with these UUIDs, or from all if `uuids` is None."""
+    marked = _read_marked_uuids(toolbox)
     if uuids is not None:
         marked = [uuid for uuid in marked if uuid in uuids]
-    return [Action(f"clear noout of OSD {uuid}", partial(_clear, toolbox, current, uuid)) for uuid in marked]
+    return [Action(f"clear noout of OSD {uuid}", partial(_clear_flag, toolbox, current_map, uuid)) for uuid in marked]
 
 
-def _marked(toolbox: Toolbox) -> list[str]:
+def _read_marked_uuids(toolbox: Toolbox) -> list[str]:
     """Return the UUIDs of the OSDs whose flag is marked as set by a run."""
     return [key.removeprefix(MARK) for key in toolbox.read("config-key", "dump", MARK)]
 
 
-def _warning(toolbox: Toolbox) -> Object:
+def _read_flag_warning(toolbox: Toolbox) -> Object:
     return dict(toolbox.read("health", "detail")["checks"].get("OSD_FLAGS", {}))
 
 
-def _set(toolbox: Toolbox, osd: Osd) -> None:
+def _set_flag(toolbox: Toolbox, osd: Osd) -> None:
     toolbox.run("config-key", "set", MARK + osd.uuid, str(osd))
     toolbox.run("osd", "set-group", "noout", str(osd))
 
 
-def _mute(toolbox: Toolbox, expected: set[str]) -> None:
+def _mute_warning(toolbox: Toolbox, expected_messages: set[str]) -> None:
     """Mute the warning, unless it is also about somebody else's flag."""
-    messages = {detail["message"] for detail in _warning(toolbox).get("detail", ())}
-    if messages and messages <= expected:
+    messages = {detail["message"] for detail in _read_flag_warning(toolbox).get("detail", ())}
+    if messages and messages <= expected_messages:
         toolbox.run("health", "mute", "OSD_FLAGS", MUTED_FOR)
 
 
-def _clear(toolbox: Toolbox, current: OsdMap, uuid: str) -> None:
-    for osd in current.having([uuid]):
+def _clear_flag(toolbox: Toolbox, current_map: OsdMap, uuid: str) -> None:
+    for osd in current_map.having([uuid]):
         toolbox.run("osd", "unset-group", "noout", str(osd))
     toolbox.run("config-key", "rm", MARK + uuid)

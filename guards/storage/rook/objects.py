@@ -14,8 +14,12 @@ from guards.storage.volumes import is_ready
 
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 CEPH_CLUSTER = Kind("CephCluster", "ceph.rook.io", "cephclusters", ("v1",))
-OSDS, MONITORS, TOOLBOX = "app=rook-ceph-osd", "app=rook-ceph-mon", "app=rook-ceph-tools"
-"""The labels of Rook's Deployments and of their pods."""
+
+# The label selectors for Rook's Deployments and their pods.
+OSDS = "app=rook-ceph-osd"
+MONITORS = "app=rook-ceph-mon"
+TOOLBOX = "app=rook-ceph-tools"
+
 HOSTNAME = "kubernetes.io/hostname"
 
 
@@ -26,6 +30,8 @@ def ceph_command(namespace: str, arguments: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class OsdDeployment:
+    """The Deployment that runs one OSD."""
+
     name: str
     uid: str
     version: str
@@ -36,9 +42,11 @@ class OsdDeployment:
     selector: Mapping[str, str]
     """The labels of its Node. Empty for a portable OSD, whose volume follows it to any Node."""
     on_claim: bool
+    """Whether the OSD stores its data on a PersistentVolumeClaim, and not directly on a disk."""
     running: bool
 
     def is_on(self, labels: Mapping[str, str]) -> bool:
+        """Return whether the OSD is pinned to the Node that has these labels."""
         return bool(self.selector) and self.selector.items() <= labels.items()
 
 
@@ -49,6 +57,7 @@ def osd_deployment(item: Object) -> OsdDeployment:
     for container in pod["containers"]:
         for variable in container.get("env", ()):
             variables[variable["name"]] = variable.get("value", "")
+
     return OsdDeployment(
         name=metadata["name"],
         uid=metadata["uid"],

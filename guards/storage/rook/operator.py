@@ -16,10 +16,12 @@ from guards.shared.text import printable
 from guards.storage.steps import Action, Call
 from guards.storage.volumes import POD
 
-OPERATOR, PREPARE = "app=rook-ceph-operator", "app=rook-ceph-osd-prepare"
+OPERATOR = "app=rook-ceph-operator"
+PREPARE = "app=rook-ceph-osd-prepare"
 CAUSE_PHRASES = ("skipping device", "failed", "no new devices")
 """The words of the lines in which a prepare job says why it made no OSD."""
-MOST_LINES, LONGEST_LINE = 3, 170
+MOST_LINES = 3
+LONGEST_LINE = 170
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +34,7 @@ class _Pod:
     created: str
 
 
-def _pod(item: Object) -> _Pod:
+def _parse_pod(item: Object) -> _Pod:
     return _Pod(
         name=text(item, "metadata", "name"),
         uid=text(item, "metadata", "uid"),
@@ -46,10 +48,11 @@ def _pod(item: Object) -> _Pod:
 def restart(call: Call) -> list[Action]:
     """Return what restarts the operator. Empty if it is in another namespace, or is preparing the successor now."""
     namespace = call.entry.namespace
-    if any(pod.phase == "Running" for pod in _prepare_pods(call)):
+    if any(pod.phase == "Running" for pod in _list_prepare_pods(call)):
         return []
+
     actions = []
-    for pod in call.reader.list(POD, namespace, OPERATOR, _pod):
+    for pod in call.reader.list(POD, namespace, OPERATOR, _parse_pod):
         delete = partial(call.changer().delete, POD, namespace, pod.name, pod.uid, pod.version)
         actions.append(Action(f"restart Rook's operator by deleting Pod {namespace}/{pod.name}", delete))
     return actions
@@ -57,22 +60,25 @@ def restart(call: Call) -> list[Action]:
 
 def preparation(call: Call) -> str:
     """Return what the latest prepare job on the successor said about its disks, or that there was none."""
-    pods = _prepare_pods(call)
+    pods = _list_prepare_pods(call)
     if not pods:
         return "Rook has run no prepare job there"
+
     latest = max(pods, key=lambda pod: pod.created)
     path = f"/api/v1/namespaces/{quote(call.entry.namespace)}/pods/{quote(latest.name)}/log?container=provision"
     try:
         log = call.changer().raw(f"{path}&limitBytes=1000000").decode(errors="replace")
     except KubeError as error:
         return f"the log of its prepare job {latest.name} is unreadable ({printable(str(error), LONGEST_LINE)})"
-    causes = _causes_in(log)
+
+    causes = _extract_causes(log)
     if not causes:
         return f"its prepare job {latest.name} ({latest.phase}) names no cause"
-    return f"its prepare job said: {' / '.join(printable(cause, LONGEST_LINE) for cause in causes[-MOST_LINES:])}"
+    quoted_lines = [printable(cause, LONGEST_LINE) for cause in causes[-MOST_LINES:]]
+    return f"its prepare job said: {' / '.join(quoted_lines)}"
 
 
-def _causes_in(log: str) -> list[str]:
+def _extract_causes(log: str) -> list[str]:
     """Return the distinct messages in which a prepare job explains why it made no OSD."""
     causes = []
     for line in log.splitlines():
@@ -83,6 +89,7 @@ def _causes_in(log: str) -> list[str]:
     return list(dict.fromkeys(causes))
 
 
-def _prepare_pods(call: Call) -> list[_Pod]:
-    pods = call.reader.list(POD, call.entry.namespace, PREPARE, _pod)
+def _list_prepare_pods(call: Call) -> list[_Pod]:
+    """Return the pods of Rook's prepare jobs on the successor's Node."""
+    pods = call.reader.list(POD, call.entry.namespace, PREPARE, _parse_pod)
     return [pod for pod in pods if pod.node == call.values["successor_node"]]

@@ -15,7 +15,10 @@ from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.sockets import tls_context
 from guards.kube.errors import Forbidden, Unreachable
 
-_STDOUT, _STDERR, _STATUS = b"\1", b"\2", b"\3"
+# The channels of the exec protocol, `v4.channel.k8s.io`.
+_STDOUT = b"\1"
+_STDERR = b"\2"
+_STATUS = b"\3"
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +30,8 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class Finished:
+    """The exit code, standard output and standard error of a command."""
+
     code: int
     output: str
     errors: str
@@ -37,6 +42,7 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
     subject = f"exec in pod {container.namespace}/{container.pod}"
     query = urlencode({"container": container.name, "stdout": "true", "stderr": "true", "command": command}, doseq=True)
     path = f"/api/v1/namespaces/{quote(container.namespace)}/pods/{quote(container.pod)}/exec?{query}"
+
     deadline = steady() + seconds
     try:
         with ExitStack() as stack:
@@ -51,7 +57,8 @@ def execute(endpoint: Endpoint, container: Container, command: Sequence[str], se
         raise Unreachable(f"{subject}: no result within {seconds:.0f}s") from error
     except (OSError, websocket.WebSocketException) as error:
         raise Unreachable(f"{subject}: {error}") from error
-    return Finished(_exit_code(channels[_STATUS], subject), channels[_STDOUT], channels[_STDERR])
+
+    return Finished(_parse_exit_code(channels[_STATUS], subject), channels[_STDOUT], channels[_STDERR])
 
 
 def _receive(stream: websocket.WebSocket, deadline: float, subject: str) -> dict[bytes, str]:
@@ -62,6 +69,7 @@ def _receive(stream: websocket.WebSocket, deadline: float, subject: str) -> dict
         if seconds_left <= 0:
             raise TimeoutError
         stream.settimeout(seconds_left)
+
         opcode, frame = stream.recv_data(control_frame=True)  # pings must not extend the deadline
         if opcode == websocket.ABNF.OPCODE_CLOSE:
             raise Unreachable(f"{subject}: the connection ended before the command did")
@@ -76,21 +84,23 @@ def _open(endpoint: Endpoint, path: str, seconds: float) -> websocket.WebSocket:
     context = tls_context(endpoint, ssl.CERT_REQUIRED)
     if endpoint.certificate:
         context.load_cert_chain(endpoint.certificate, endpoint.key)
-    with socket.create_connection((server.hostname, server.port or 443), seconds) as plain:
-        secure = context.wrap_socket(plain, server_hostname=endpoint.server_name or server.hostname)
-    login = endpoint.authorization()
+    with socket.create_connection((server.hostname, server.port or 443), seconds) as tcp_socket:
+        tls_socket = context.wrap_socket(tcp_socket, server_hostname=endpoint.server_name or server.hostname)
+
+    authorization = endpoint.authorization()
     return websocket.create_connection(
         f"wss://{server.netloc}{server.path.rstrip('/')}{path}",
         seconds,
-        socket=secure,
-        header={"Authorization": login} if login else {},
+        socket=tls_socket,
+        header={"Authorization": authorization} if authorization else {},
         subprotocols=["v4.channel.k8s.io"],
         suppress_origin=True,
         redirect_limit=0,
     )
 
 
-def _exit_code(text: str, subject: str) -> int:
+def _parse_exit_code(text: str, subject: str) -> int:
+    """Return the exit code in the Status object that ends an exec. Raise Unreachable if it has none."""
     try:
         status = json.loads(text)
         if status["status"] == "Success":

@@ -1,4 +1,4 @@
-"""What `{kind: rook}` expands to."""
+"""The health checks, steps and permissions for Ceph under Rook."""
 
 import json
 
@@ -30,7 +30,11 @@ HEALTHY = (
     f"!(has(object.status.ceph.details) && object.status.ceph.details.exists(code, code in {json.dumps(UNSAFE)}))"
 )
 STABLE_SECONDS = 180
-"""More than the age that `HEALTHY` accepts, plus the 30 s in which Ceph overlooks a dead manager or OSD."""
+"""How long Ceph must stay healthy before a permit.
+
+A status can be 120 s old, and Ceph overlooks a dead manager or OSD for 30 s. The period exceeds their sum, so that a
+failure at its start is always seen.
+"""
 
 RECOVERED = "!object.metadata.name.startsWith('rook-ceph-osd-') || object.status.expectedPods == 0"
 """The CEL condition on each PodDisruptionBudget that shows that Ceph has finished moving data.
@@ -38,44 +42,66 @@ RECOVERED = "!object.metadata.name.startsWith('rook-ceph-osd-') || object.status
 Ceph can report HEALTH_OK while it still moves data. Until it has finished, Rook keeps budgets that block drains.
 """
 
-_EXEC = (
+_EXEC_ACCESS_WARNING = (
     "RBAC cannot limit pods/exec to the toolbox, whose name changes, and Rook's other pods are privileged. "
     "The toolbox has Ceph's admin key"
 )
 
 
 def profile(entry: Entry) -> Profile:
-    namespace, wiped = entry.namespace, entry.disks is Disks.WIPED
-    health = ObjectCheck("ceph.rook.io/v1", "CephCluster", "cephclusters", HEALTHY, namespace, secret=KUBECONFIGS)
-    budgets = ObjectCheck(
-        "policy/v1",
-        "PodDisruptionBudget",
-        "poddisruptionbudgets",
-        RECOVERED,
-        namespace,
+    """Return what an entry `{kind: rook}` under `storage` in rollout.yaml expands to."""
+    namespace = entry.namespace
+    wiped = entry.disks is Disks.WIPED
+
+    health_check = ObjectCheck(
+        api_version="ceph.rook.io/v1",
+        kind="CephCluster",
+        resource="cephclusters",
+        expression=HEALTHY,
+        namespace=namespace,
+        secret=KUBECONFIGS,
+    )
+    recovery_check = ObjectCheck(
+        api_version="policy/v1",
+        kind="PodDisruptionBudget",
+        resource="poddisruptionbudgets",
+        expression=RECOVERED,
+        namespace=namespace,
         secret=KUBECONFIGS,
         allow_empty=True,
     )
-    pools = ("cephclusters", "cephblockpools", "cephfilesystems", "cephobjectstores")
-    deletions = (
-        Grant("apps", ("deployments",), ("delete",), namespace),
-        Grant("", ("pods",), ("delete",), namespace, advisory=True),  # restarts the operator
+
+    rook_resources = ("cephclusters", "cephblockpools", "cephfilesystems", "cephobjectstores")
+    deletion_grants = (
+        Grant(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace),
+        # The step restarts Rook's operator by deleting its pod.
+        Grant(group="", resources=("pods",), verbs=("delete",), namespace=namespace, advisory=True),
     )
+
     return Profile(
-        checks=(Check("health", STABLE_SECONDS, health), Check("recovery", 60, budgets)),
-        steps=_WIPED if wiped else _KEPT,
+        checks=(
+            Check("health", stable_seconds=STABLE_SECONDS, source=health_check),
+            Check("recovery", stable_seconds=60, source=recovery_check),
+        ),
+        steps=_STEPS_FOR_WIPED_DISKS if wiped else _STEPS_FOR_KEPT_DISKS,
         waivers=(f"disruption-budget/{namespace}/rook-ceph-osd-*",),
         reads=(
-            Grant("", ("namespaces",), ("get",), names=(namespace,)),
-            Grant("", ("nodes",), ("get",)),
-            Grant("", ("pods",), ("list",), namespace),
-            Grant("apps", ("deployments",), ("list",), namespace),
-            Grant("ceph.rook.io", pools, ("list",), namespace),
+            Grant(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)),
+            Grant(group="", resources=("nodes",), verbs=("get",)),
+            Grant(group="", resources=("pods",), verbs=("list",), namespace=namespace),
+            Grant(group="apps", resources=("deployments",), verbs=("list",), namespace=namespace),
+            Grant(group="ceph.rook.io", resources=rook_resources, verbs=("list",), namespace=namespace),
         ),
         changes=(
-            Grant("", ("pods/exec",), ("get", "create"), namespace, amounts_to_admin=_EXEC),
-            Grant("", ("pods/log",), ("get",), namespace, advisory=True),
-            *(deletions if wiped else ()),
+            Grant(
+                group="",
+                resources=("pods/exec",),
+                verbs=("get", "create"),
+                namespace=namespace,
+                amounts_to_admin=_EXEC_ACCESS_WARNING,
+            ),
+            Grant(group="", resources=("pods/log",), verbs=("get",), namespace=namespace, advisory=True),
+            *(deletion_grants if wiped else ()),
         ),
         tested="tested with Rook 1.16 on nodes in containers, without a CSI driver",
         manual="Once `ceph status` shows every placement group active, purge each OSD whose disk is gone with "
@@ -83,11 +109,11 @@ def profile(entry: Entry) -> Profile:
     )
 
 
-_WIPED = {
+_STEPS_FOR_WIPED_DISKS = {
     Phase.BEFORE_MACHINE: Step("record the OSDs, and confirm that their data has other copies", changes=True),
     Phase.AFTER_MACHINE: Step("purge the recorded OSDs, and wait for as many new ones", changes=True),
 }
-_KEPT = {
+_STEPS_FOR_KEPT_DISKS = {
     Phase.BEFORE_MACHINE: Step("record the OSDs, and set noout on them", changes=True),
     Phase.AFTER_MACHINE: Step(
         "wait for the OSDs, which you must move if the Node's name changes, and clear noout", changes=True

@@ -26,23 +26,24 @@ def leaving(call: Call, recorded: Recorded) -> list[str]:
 
 
 def purges(
-    call: Call, toolbox: Toolbox, current: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
+    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
 ) -> list[Action]:
     """Return what purges the recorded OSDs that Ceph still has. Raise Refused if one may be alive or needed."""
-    osds = current.having(recorded.osds)
+    osds = current_map.having(recorded.osds)
     not_purged = f"{named(osds)} in {toolbox.namespace} not purged"
+
     # The pod of an OSD that has just started can be Ready before the map shows the OSD as up.
-    running = {deployment.uuid for deployment in deployments if deployment.running}
-    if alive := [osd for osd in osds if osd.up or osd.uuid in running]:
+    running_uuids = {deployment.uuid for deployment in deployments if deployment.running}
+    if alive := [osd for osd in osds if osd.up or osd.uuid in running_uuids]:
         raise Refused(
             f"{not_purged}: {named(alive)} is running, so its disk survived. Next: purge the others by hand; "
             "if replacements keep the disks, set `disks: kept`"
         )
-    if cause := why_unproven(toolbox, current, leaving(call, recorded), call.sleep):
+    if cause := why_unproven(toolbox, current_map, leaving(call, recorded), call.sleep):
         raise Refused(f"{not_purged}: {cause}. Next: repair Ceph, starting with {toolbox.by_hand('health detail')}")
 
-    on_claims = {deployment.uuid for deployment in deployments if deployment.on_claim}
-    purgeable = [osd for osd in osds if osd.uuid not in on_claims]
+    uuids_on_claims = {deployment.uuid for deployment in deployments if deployment.on_claim}
+    purgeable = [osd for osd in osds if osd.uuid not in uuids_on_claims]
     if not purgeable:
         raise Refused(
             f"{not_purged}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
@@ -57,50 +58,57 @@ def _purge(call: Call, toolbox: Toolbox, recorded: Recorded, osd: Osd) -> None:
     `osd purge` waits for a manager, which forwards it as `purge-actual`. The monitors refuse that if the OSD is up.
     """
     crashes = [crash["crash_id"] for crash in toolbox.read("crash", "ls-new") if crash["entity_name"] == str(osd)]
-    current = map_of(toolbox, recorded.fsid)
+    current_map = map_of(toolbox, recorded.fsid)
+
     # The command takes a number, which Ceph reuses, so that must still belong to the recorded UUID.
-    current_numbers = [match.number for match in current.having([osd.uuid])]
-    if current_numbers != [osd.number] or others_down(current, leaving(call, recorded)):
+    current_numbers = [match.number for match in current_map.having([osd.uuid])]
+    if current_numbers != [osd.number] or others_down(current_map, leaving(call, recorded)):
         raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.by_hand('osd tree')}")
+
     for crash in crashes:
         toolbox.run("crash", "archive", crash)
     toolbox.run("osd", "purge-actual", str(osd), "--yes-i-really-mean-it", within=FRESH)
 
 
 def leftovers(
-    call: Call, toolbox: Toolbox, current: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
+    call: Call, toolbox: Toolbox, current_map: OsdMap, recorded: Recorded, deployments: Sequence[OsdDeployment]
 ) -> Iterator[Action]:
-    """Yield what removes the CRUSH hosts, Deployments and keys of purged OSDs."""
+    """Yield the actions that remove the CRUSH hosts, Deployments and keys of purged OSDs."""
     # The hosts go first, because deleting a Deployment makes Rook's operator prepare the empty disks.
     hosts_in_use = {deployment.host for deployment in deployments if deployment.uuid not in recorded.osds}
-    yield from _host_cleanup(toolbox, current, set(recorded.hosts) - hosts_in_use)
+    yield from _plan_host_cleanup(toolbox, current_map, set(recorded.hosts) - hosts_in_use)
+
     namespace = toolbox.namespace
     for deployment in deployments:
         if deployment.uuid in recorded.osds:
             client = call.changer()
             delete = partial(client.delete, DEPLOYMENT, namespace, deployment.name, deployment.uid, deployment.version)
             yield Action(f"delete Deployment {namespace}/{deployment.name}", delete)
-    yield from stale_keys(toolbox, current, recorded)
+
+    yield from stale_keys(toolbox, current_map, recorded)
 
 
-def _host_cleanup(toolbox: Toolbox, current: OsdMap, unused_hosts: set[str]) -> Iterator[Action]:
+def _plan_host_cleanup(toolbox: Toolbox, current_map: OsdMap, unused_hosts: set[str]) -> Iterator[Action]:
+    """Yield the actions that remove each unused CRUSH host, or clear its `noout` if it still has OSDs."""
     for bucket in toolbox.read("osd", "tree")["nodes"]:
         host = bucket["name"]
         if bucket["type"] != "host" or host not in unused_hosts:
             continue
         if not bucket["children"]:  # its flags go with it
-            yield Action(f"remove the empty CRUSH host {host}", partial(_change, toolbox, "crush", "rm", host))
-        elif host in current.noout_buckets:  # Rook clears its own flag only from a host that has a Deployment
-            yield Action(f"clear noout of CRUSH host {host}", partial(_change, toolbox, "unset-group", "noout", host))
+            remove_host = partial(_run_osd_command, toolbox, "crush", "rm", host)
+            yield Action(f"remove the empty CRUSH host {host}", remove_host)
+        elif host in current_map.noout_buckets:  # Rook clears its own flag only from a host that has a Deployment
+            clear_flag = partial(_run_osd_command, toolbox, "unset-group", "noout", host)
+            yield Action(f"clear noout of CRUSH host {host}", clear_flag)
 
 
-def stale_keys(toolbox: Toolbox, current: OsdMap, recorded: Recorded) -> Iterator[Action]:
+def stale_keys(toolbox: Toolbox, current_map: OsdMap, recorded: Recorded) -> Iterator[Action]:
     """Yield what removes the keys of the numbers that the successor's OSDs will get.
 
     A purged OSD's pod recreates its key whenever it restarts, and Ceph then refuses a new OSD with the same number.
     """
     keys = {key["entity"] for key in toolbox.read("auth", "ls")["auth_dump"]}
-    for number in current.next_numbers(len(recorded.osds)):
+    for number in current_map.next_numbers(len(recorded.osds)):
         if f"osd.{number}" in keys:
             yield Action(f"remove the key of the purged osd.{number}", partial(_remove_key, toolbox, recorded, number))
 
@@ -114,5 +122,5 @@ def _remove_key(toolbox: Toolbox, recorded: Recorded, number: int) -> None:
         toolbox.run("auth", "rm", f"osd.{number}", within=FRESH)
 
 
-def _change(toolbox: Toolbox, *words: str) -> None:
+def _run_osd_command(toolbox: Toolbox, *words: str) -> None:
     toolbox.run("osd", *words)

@@ -2,20 +2,27 @@
 
 import shlex
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from guards.shared.remedies import Remedy, Risk, inspection, safe
 from guards.storage.rook.objects import TOOLBOX, Daemon, Health, ceph_command
 
-Obstacle = tuple[str, str, tuple[Remedy, ...]]
-"""The name by which it is waived, the cause and the remedies."""
+
+class Obstacle(NamedTuple):
+    """A fault in Rook's setup that holds the Nodes with OSDs."""
+
+    name: str
+    """The name by which the user can waive the hold."""
+    cause: str
+    remedies: tuple[Remedy, ...]
 
 
 def missing_toolbox(namespace: str) -> Obstacle:
     """Return the obstacle that there is no toolbox pod in which to run `ceph`. Rook's chart has none by default."""
     enable = safe("set toolbox.enabled to true in the chart rook-ceph-cluster, or apply Rook's toolbox.yaml")
-    look = inspection("see why the toolbox does not run", f"kubectl -n {namespace} describe pods -l {TOOLBOX}")
+    inspect = inspection("see why the toolbox does not run", f"kubectl -n {namespace} describe pods -l {TOOLBOX}")
     cause = f"no toolbox pod ({TOOLBOX}) is Ready in {namespace}, and the storage steps run `ceph` there"
-    return "rook-ceph-tools", cause, (enable, look)
+    return Obstacle("rook-ceph-tools", cause, (enable, inspect))
 
 
 def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
@@ -26,9 +33,10 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
     Only warnings are offered for muting, and with Ceph's own command: the CephCluster's field for that is silently
     dropped before Rook 1.19.10 and 1.20.2.
     """
-    only_keys = bool(health.codes) and all(code.startswith("AUTH_INSECURE_") for code in health.codes)
-    if not only_keys or health.status not in ("HEALTH_WARN", "HEALTH_ERR"):
+    has_only_key_warnings = bool(health.codes) and all(code.startswith("AUTH_INSECURE_") for code in health.codes)
+    if not has_only_key_warnings or health.status not in ("HEALTH_WARN", "HEALTH_ERR"):
         return
+
     detail = ceph_command(namespace, "health detail")
     remedies = [inspection("see which keys or settings Ceph objects to, and replace them", detail)]
     if health.status == "HEALTH_WARN":
@@ -36,8 +44,9 @@ def lasting_warnings(namespace: str, health: Health) -> Iterator[Obstacle]:
             ceph_command(namespace, f"health mute {shlex.quote(code)} --sticky") for code in health.codes
         )
         remedies.append(Remedy("mute these warnings", mute, Risk.SAFEGUARDS))
+
     cause = f"Ceph in {namespace} reports {', '.join(health.codes)}, which holds the rollout and does not end"
-    yield health.cluster, cause, tuple(remedies)
+    yield Obstacle(health.cluster, cause, tuple(remedies))
 
 
 def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Obstacle]:
@@ -48,11 +57,12 @@ def stranded_monitors(namespace: str, monitors: Iterable[Daemon]) -> Iterator[Ob
     for monitor in monitors:
         if monitor.ready or not _has_lost_its_address(monitor):
             continue
+
         name = f"rook-ceph-mon-{monitor.name}"
         cause = f"{namespace}/{name} is down, and its address {monitor.address} is not that of Node {monitor.node}"
         stop = f"kubectl -n {namespace} scale deployment {name} --replicas=0"
         text = f"if the address of Node {monitor.node} has changed, stop the monitor, so that Rook replaces it"
-        yield name, cause, (safe(text, stop),)
+        yield Obstacle(name, cause, (safe(text, stop),))
 
 
 def _has_lost_its_address(monitor: Daemon) -> bool:

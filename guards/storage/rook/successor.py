@@ -20,12 +20,14 @@ WIPING = "docs/storage.md#how-to-wipe-a-disk"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Successor:
+    """The successor's Node, and what Rook's objects say about its OSDs."""
+
     namespace: str
     node: str
     """Empty after a scale-down."""
     labels: Mapping[str, str]
     deployments: Sequence[OsdDeployment]
-    """Those of all Nodes."""
+    """The OSD Deployments of all Nodes."""
     listed: frozenset[str] | None
     """The CephCluster's `storage.nodes`. None if it does not choose its Nodes by name."""
     discarded: bool
@@ -39,42 +41,50 @@ class Successor:
         return f"kubectl -n {self.namespace} {arguments}"
 
 
-def capacity(successor: Successor, current: OsdMap, recorded: Recorded) -> Capacity:
+def capacity(successor: Successor, current_map: OsdMap, recorded: Recorded) -> Capacity:
     """Count the new OSDs that take data on the successor, and the recorded ones that are back."""
     local_uuids = {deployment.uuid for deployment in successor.local_deployments}
     new_uuids = local_uuids.difference(recorded.osds)
-    running = [osd for osd in current.having(recorded.osds) if osd.up]
-    running += [osd for osd in current.having(new_uuids) if osd.up and osd.has_data]
-    causes = tuple(_causes(successor, current, recorded, {osd.uuid for osd in running}))
-    return Capacity(f"OSDs running on Node {successor.node}", len(running), len(recorded.osds), causes)
+    running = [osd for osd in current_map.having(recorded.osds) if osd.up]
+    running += [osd for osd in current_map.having(new_uuids) if osd.up and osd.has_data]
+    causes = tuple(_shortage_remedies(successor, current_map, recorded, {osd.uuid for osd in running}))
+    return Capacity(
+        unit=f"OSDs running on Node {successor.node}", found=len(running), wanted=len(recorded.osds), causes=causes
+    )
 
 
-def _causes(successor: Successor, current: OsdMap, recorded: Recorded, running: set[str]) -> Iterator[Remedy]:
+def _shortage_remedies(
+    successor: Successor, current_map: OsdMap, recorded: Recorded, running: set[str]
+) -> Iterator[Remedy]:
     """Yield what to do about each likely cause of a missing OSD, the likeliest first."""
     idle = [deployment for deployment in successor.local_deployments if deployment.uuid not in running]
-    purged_uuids = set(recorded.osds) - {osd.uuid for osd in current.osds}
+    purged_uuids = set(recorded.osds) - {osd.uuid for osd in current_map.osds}
     purged = [deployment for deployment in idle if deployment.uuid in purged_uuids]
-    yield from _if_unlisted(successor)
-    names = _names(purged)
+    yield from _unlisted_node_remedies(successor)
+
+    names = _join_names(purged)
     delete = successor.kubectl(f"delete deployment {names}")
-    skipped = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({WIPING})"
+    skip_advice = f"see why Rook skips each disk: it may be in use, filtered out, or not wiped completely ({WIPING})"
+
     if purged and successor.discarded:
         cause = "Rook has found a purged OSD again, so its disk was not wiped completely: look up its ROOK_BLOCK_PATH"
         yield inspection(cause, successor.kubectl(f"describe deployment {names}"))
-        # `explain` repeats this until the next run. By then the path and the name may be those of another OSD.
-        wipe = f"wipe only that disk on Node {successor.node} whose label has {_uuids(purged)} ({WIPING})"
+        # The user may read this advice much later, when the device path and the Deployment's name can belong to
+        # another OSD. So the disk is identified by its UUID.
+        wipe = f"wipe only that disk on Node {successor.node} whose label has {_describe_uuids(purged)} ({WIPING})"
         yield Remedy(f"{wipe}, and delete its Deployment", delete)
     elif purged:
         yield safe("delete the Deployment of the purged OSD, so that Rook looks at the disks again", delete)
-        yield inspection(skipped, _prepare_log_command(successor))
+        yield inspection(skip_advice, _prepare_log_command(successor))
     elif idle:
-        describe = successor.kubectl(f"describe deployment {_names(idle)}")
+        describe = successor.kubectl(f"describe deployment {_join_names(idle)}")
         yield inspection("find out why a new OSD is not up and in", describe)
     else:
-        yield inspection(skipped, _prepare_log_command(successor))
+        yield inspection(skip_advice, _prepare_log_command(successor))
+
     describe = f"kubectl describe node {successor.node}"
     yield inspection("see whether the Node's labels and taints fit the CephCluster's placement", describe)
-    yield _restart(successor)
+    yield _restart_operator_remedy(successor)
 
 
 def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) -> Refused:
@@ -83,10 +93,12 @@ def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) ->
     uuids = {osd.uuid for osd in missing}
     deployments = [deployment for deployment in successor.deployments if deployment.uuid in uuids]
     pinned_elsewhere = [deployment for deployment in deployments if not deployment.is_on(successor.labels)]
+
     if successor.node and pinned_elsewhere:  # after a scale-down, there is no Node to move them to
         cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node}"
-        return Refused(cause, remedies=[_moving(successor, pinned_elsewhere)])
-    add_node = list(_if_unlisted(successor))
+        return Refused(cause, remedies=[_move_osds_remedy(successor, pinned_elsewhere)])
+
+    add_node = list(_unlisted_node_remedies(successor))
     if not deployments and add_node:
         return Refused(f"{cause}, and has no Deployment", remedies=add_node)
 
@@ -95,29 +107,33 @@ def not_returned(successor: Successor, missing: Sequence[Osd], old_node: str) ->
         pods = successor.kubectl(f"describe pods -l '{OSDS},osd in ({numbers})'")
         remedies = [inspection("find out why it does not start", pods)]
     else:
-        remedies = [inspection("see whether Rook finds its disk", _prepare_log_command(successor)), _restart(successor)]
+        remedies = [
+            inspection("see whether Rook finds its disk", _prepare_log_command(successor)),
+            _restart_operator_remedy(successor),
+        ]
+
     purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
-    conditions = f"`ceph osd dump` still shows it with {_uuids(missing)}, and every placement group is active"
+    conditions = f"`ceph osd dump` still shows it with {_describe_uuids(missing)}, and every placement group is active"
     remedies.append(Remedy(f"only if its disk is certainly lost, {conditions}, purge {named(missing)}", purge))
     return Refused(cause, remedies=remedies)
 
 
-def _moving(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
+def _move_osds_remedy(successor: Successor, pinned: Sequence[OsdDeployment]) -> Remedy:
     """Return the remedy that moves kept OSDs to a successor with another hostname.
 
     Their Deployments must be deleted, because Rook neither changes a Deployment's Node nor creates a second one.
     """
     steps: list[Step] = []
-    for remedy in _if_unlisted(successor):
+    for remedy in _unlisted_node_remedies(successor):
         steps += remedy.steps
-    delete = successor.kubectl(f"delete deployment {_names(pinned)}")
+    delete = successor.kubectl(f"delete deployment {_join_names(pinned)}")
     steps += [Step("delete the Deployment, which keeps the data, so that Rook finds the disk on the new Node", delete)]
     hosts = sorted({deployment.host for deployment in pinned})
     remove = " && ".join(ceph_command(successor.namespace, f"osd crush rm {host}") for host in hosts)
     return safe("once the OSD is up, remove the empty CRUSH host", remove, *steps)
 
 
-def _if_unlisted(successor: Successor) -> Iterator[Remedy]:
+def _unlisted_node_remedies(successor: Successor) -> Iterator[Remedy]:
     """Yield the remedy if the CephCluster chooses its Nodes by name, and omits the successor."""
     if not successor.node or successor.listed is None:
         return
@@ -137,14 +153,14 @@ def _prepare_log_command(successor: Successor) -> str:
     return f"{successor.kubectl(pods)} | xargs -rn1 {successor.kubectl('logs')} | grep -e skipping -e fail"
 
 
-def _uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
+def _describe_uuids(osds: Sequence[Osd | OsdDeployment]) -> str:
     return f"a UUID that begins with {' or '.join(osd.uuid[:8] for osd in osds)}"
 
 
-def _names(deployments: Sequence[OsdDeployment]) -> str:
+def _join_names(deployments: Sequence[OsdDeployment]) -> str:
     return " ".join(deployment.name for deployment in deployments)
 
 
-def _restart(successor: Successor) -> Remedy:
+def _restart_operator_remedy(successor: Successor) -> Remedy:
     restart = successor.kubectl("rollout restart deployment rook-ceph-operator")
     return safe("restart Rook's operator, so that it looks at the disks again", restart)

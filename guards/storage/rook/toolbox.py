@@ -23,7 +23,7 @@ LIFETIME = 60
 
 BOUNDED = 'left=$(($1 - $(date +%s) - 1)); shift; [ "$left" -gt 0 ] || exit 124; exec timeout -s KILL "$left" "$@"'
 """A shell script whose arguments are a deadline, in seconds since 1970, and a command."""
-_LATE = (124, 137)
+_TIMEOUT_EXIT_CODES = (124, 137)
 """The exit codes of `BOUNDED` if the command would have started after its deadline, and if it was killed at it."""
 
 Run = Callable[[Sequence[str], float], Finished]
@@ -34,32 +34,36 @@ class Toolbox:
     """A session in the toolbox, Rook's pod with the `ceph` CLI. It reads the pod's clock once, when it is opened."""
 
     def __init__(self, namespace: str, run: Run, monotonic: Callable[[], float] = steady) -> None:
-        self.namespace, self._run, self._monotonic = namespace, run, monotonic
+        self.namespace = namespace
+        self._run = run
+        self._monotonic = monotonic
+
         clock = run(("date", "+%s"), COMMAND_SECONDS)
         if clock.code or not clock.output.strip().isdecimal():
             raise Refused(f"the toolbox in {namespace} cannot run date: {printable(clock.errors, 200)}")
         self._opened_on_pod_clock = int(clock.output)
-        self._opened = monotonic()
+        self._opened_at = monotonic()
 
-    def read(self, *words: str) -> Any:
+    def read(self, *arguments: str) -> Any:
         """Return a command's JSON."""
         try:
-            return json.loads(self.run(*words))
+            return json.loads(self.run(*arguments))
         except ValueError as error:
-            raise Refused(f"`ceph {' '.join(words)}` in {self.namespace} printed no JSON: {error}") from error
+            raise Refused(f"`ceph {' '.join(arguments)}` in {self.namespace} printed no JSON: {error}") from error
 
-    def run(self, *words: str, partial: bool = False, within: int = LIFETIME) -> str:
+    def run(self, *arguments: str, partial: bool = False, within: int = LIFETIME) -> str:
         """Return a command's output. Raise Refused if it fails; with `partial`, only if it is late.
 
         It ends at the latest `within` seconds after the Toolbox was opened.
         """
-        elapsed = int(self._monotonic() - self._opened)
+        elapsed = int(self._monotonic() - self._opened_at)
         deadline = self._opened_on_pod_clock + min(elapsed + COMMAND_SECONDS, within)
-        command = ("sh", "-c", BOUNDED, "sh", str(deadline), "ceph", "--format=json", *words)
+        command = ("sh", "-c", BOUNDED, "sh", str(deadline), "ceph", "--format=json", *arguments)
         result = self._run(command, COMMAND_SECONDS + 5)
-        subject = f"`ceph {' '.join(words)}` in {self.namespace}"
+
+        subject = f"`ceph {' '.join(arguments)}` in {self.namespace}"
         hint = f"Next: run {self.by_hand('health detail')}"
-        if result.code in _LATE:
+        if result.code in _TIMEOUT_EXIT_CODES:
             raise Refused(f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer. {hint}")
         if result.code and not partial:
             raise Refused(f"{subject} ended with {result.code}: {printable(result.errors.strip(), 300)}. {hint}")
@@ -71,6 +75,7 @@ class Toolbox:
 
 
 def toolbox_of(call: Call) -> Toolbox:
+    """Open a session in a Ready toolbox pod, with the account that may change Ceph."""
     container = require_toolbox(call)
     endpoint = call.changer().connection.endpoint
     return Toolbox(call.entry.namespace, lambda command, seconds: execute(endpoint, container, command, seconds))
@@ -82,8 +87,8 @@ def require_toolbox(call: Call) -> Container:
     for container in call.reader.list(POD, namespace, TOOLBOX, _ready_container):
         if container is not None:
             return container
-    _, cause, remedies = missing_toolbox(namespace)
-    raise Refused(cause, remedies=remedies)
+    obstacle = missing_toolbox(namespace)
+    raise Refused(obstacle.cause, remedies=obstacle.remedies)
 
 
 def _ready_container(pod: Object) -> Container | None:

@@ -26,10 +26,12 @@ def cause(question: Question) -> str:
     if not question.volumes:
         system = f"{question.backend.kind} in namespace {printable(question.backend.namespace, 63)}"
         return f"{system} can keep data on the machines without a PersistentVolume, and nothing accounts for that"
+
     example = printable(question.volumes[0].volume.claim, 320)
-    volumes = f"the volumes of {_subject(question.selector)}, such as {example},"
+    volumes = f"the volumes of {_describe_selector(question.selector)}, such as {example},"
     if question.is_single_replica:
         return f"{volumes} were created with one replica, so the check for their driver cannot guard them"
+
     if _can_be_external(question):
         likely = "probably" if question.backend.place is Place.MACHINES or question.is_node_local else "may"
         place = f"{likely} keep their data on the machines"
@@ -47,16 +49,18 @@ def answers(question: Question, policy: Policy) -> tuple[Remedy, ...]:
     if question.is_unplaced:
         remedies.append(safe("bring back the Node or the pod of each such claim, or delete a claim whose data is gone"))
     if backend.kind:
-        remedies.append(safe(_entry(backend.kind, backend.namespace)))
+        remedies.append(safe(_entry_instruction(backend.kind, backend.namespace)))
     elif question.is_node_local and all(entry.kind is not StorageKind.CLOUDNATIVEPG for entry in policy.entries):
-        remedies.append(safe(f"if they belong to CloudNativePG, {_entry(StorageKind.CLOUDNATIVEPG, '')}"))
+        add_entry = _entry_instruction(StorageKind.CLOUDNATIVEPG, namespace="")
+        remedies.append(safe(f"if they belong to CloudNativePG, {add_entry}"))
+
     if _can_be_external(question):
-        remedies.append(_external(question.selector))
-    remedies.append(_check(question, policy))
-    if question.is_node_local:  # it loses nothing, because `local-volume` takes over
-        waive = _waive(f"{RULE}/{question.name}")
+        remedies.append(_external_remedy(question.selector))
+    remedies.append(_check_remedy(question, policy))
+    if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
+        waive = _waiver_instruction(f"{RULE}/{question.name}")
         remedies.append(safe(f"to wait only at the machines that have them, and move the data, {waive}"))
-    return (*remedies, *(Remedy(text, loss=Risk.DATA) for text in _losses(question)))
+    return (*remedies, *(Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)))
 
 
 def local_cause(bound: BoundVolume, node: str) -> str:
@@ -71,75 +75,87 @@ def local_answers(bound: BoundVolume, policy: Policy) -> tuple[Remedy, ...]:
     fix = safe(f"move the data of {claim}, or add the entry for its storage system and connect again (docs/storage.md)")
     remedies = [fix]
     if bound.can_be_external:
-        remedies.append(_external((bound.backend.driver, bound.volume.storage_class)))
+        remedies.append(_external_remedy((bound.backend.driver, bound.volume.storage_class)))
     if any(line.check and line.driver == bound.backend.driver for line in policy.declarations):
         copies = "the application's own copies of every claim of its class"
-        remedies.append(safe(f"if your check NAME waits for {copies}, {_add(bound.its_class, 'check: NAME')}"))
+        add_line = _line_instruction(bound.its_class, "check: NAME")
+        remedies.append(safe(f"if your check NAME waits for {copies}, {add_line}"))
     return tuple(remedies)
 
 
 def _can_be_external(question: Question) -> bool:
+    """Return whether `data: external` could be true for every volume that the proposed line would affect."""
     _, storage_class = question.selector
     # A line for a class also releases the machines of that class's other volumes.
     affected = question.volumes if storage_class is None else question.selected
     return bool(affected) and all(bound.can_be_external for bound in affected)
 
 
-def _external(selector: Selector) -> Remedy:
-    return safe(f"if the data is outside the machines, {_add(selector, 'data: external')}")
+def _external_remedy(selector: Selector) -> Remedy:
+    return safe(f"if the data is outside the machines, {_line_instruction(selector, 'data: external')}")
 
 
-def _check(question: Question, policy: Policy) -> Remedy:
+def _check_remedy(question: Question, policy: Policy) -> Remedy:
     """Return the remedy that declares one of the user's checks as the protection of these volumes."""
     _, storage_class = question.selector
     # The check of a storage system passes with a single replica, so it is never proposed for a class.
-    is_obvious = storage_class is None and len(policy.cluster_checks) == 1
-    check = json.dumps(policy.cluster_checks[0]) if is_obvious else "NAME"
-    copies = "the data's copies" if storage_class is None else f"the application's own copies of {_count(question)}"
-    return safe(f"if your check {check} waits for {copies}, {_add(question.selector, f'check: {check}')}")
+    has_one_candidate = storage_class is None and len(policy.cluster_checks) == 1
+    check = json.dumps(policy.cluster_checks[0]) if has_one_candidate else "NAME"
+    add_line = _line_instruction(question.selector, f"check: {check}")
+
+    if storage_class is None:
+        copies = "the data's copies"
+    else:
+        copies = f"the application's own copies of {_format_claim_count(question)}"
+    return safe(f"if your check {check} waits for {copies}, {add_line}")
 
 
-def _losses(question: Question) -> list[str]:
-    """Return the ways to give up data, the narrowest first.
+def _data_loss_options(question: Question) -> list[str]:
+    """Return the instructions for giving up the data: first for one claim, then for all that the line selects.
 
-    The names are in the same remedy as the line, because a message can shorten a cause, or leave out a remedy.
+    The second instruction lists the claims itself. A message may be shortened, and the user must never see the line
+    without the claims that it gives up.
     """
     if not question.volumes:
-        return [f"if it has no data on the machines that you need, {_waive(f'{RULE}/{question.name}')}"]
+        waive = _waiver_instruction(f"{RULE}/{question.name}")
+        return [f"if it has no data on the machines that you need, {waive}"]
+
     first, *others = question.volumes
     claim = "NAMESPACE/CLAIM" if others else printable(first.volume.claim, 320)
     rule = "local-volume/" if all(bound.nodes for bound in question.volumes) else ONE_CLAIM
     condition = "may be lost, or has more replicas by now" if question.is_single_replica else "may be lost"
-    disposable = _add(question.selector, "data: disposable")
+
+    disposable = _line_instruction(question.selector, "data: disposable")
+    all_claims = f"{_format_claim_count(question)} ({_format_claim_names(question)})"
     return [
-        f"if one claim {condition}, {_waive(rule + claim)}",
-        f"if {_count(question)} ({_names(question)}) and all future ones may be lost, {disposable}",
+        f"if one claim {condition}, {_waiver_instruction(rule + claim)}",
+        f"if {all_claims} and all future ones may be lost, {disposable}",
     ]
 
 
-def _count(question: Question) -> str:
+def _format_claim_count(question: Question) -> str:
     return "1 claim" if len(question.selected) == 1 else f"all {len(question.selected)} claims"
 
 
-def _names(question: Question) -> str:
+def _format_claim_names(question: Question) -> str:
     names = ", ".join(printable(bound.volume.claim, 320) for bound in question.selected[:MOST_NAMED])
     if others := question.selected[MOST_NAMED:]:
         return f"{names}, and {len(others)} more that `kubectl describe pv` shows in the workload cluster"
     return names
 
 
-def _waive(waiver: str) -> str:
+def _waiver_instruction(waiver: str) -> str:
     return f"add {waiver} to preconditions.waive"
 
 
-def _entry(kind: StorageKind, namespace: str) -> str:
+def _entry_instruction(kind: StorageKind, namespace: str) -> str:
     """Return the instruction to add a `storage` entry for this system."""
-    where = "" if namespace == NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
-    line = f"- {{kind: {kind}{where}, disks: wiped}}"
+    namespace_field = "" if namespace == NAMESPACES[kind] else f", namespace: {json.dumps(namespace)}"
+    line = f"- {{kind: {kind}{namespace_field}, disks: wiped}}"
     return f"add `{line}` to the cluster's `storage`, with `kept` if the disks return with their data"
 
 
-def _add(selector: Selector, answer: str) -> str:
+def _line_instruction(selector: Selector, answer: str) -> str:
     """Return the instruction to add a line to `volumes`, with an `answer` such as `data: external`.
 
     Names are quoted, because YAML would read `no` or `2024` as another type.
@@ -151,7 +167,7 @@ def _add(selector: Selector, answer: str) -> str:
     return f"add `- {{{', '.join(fields)}, {answer}}}` to the cluster's `volumes`"
 
 
-def _subject(selector: Selector) -> str:
+def _describe_selector(selector: Selector) -> str:
     driver, storage_class = selector
     if storage_class:
         return f"StorageClass {printable(storage_class, 253)}"

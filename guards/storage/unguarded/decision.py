@@ -36,13 +36,16 @@ class Policy:
     """What the config file states about the volumes of one cluster."""
 
     local_volumes: bool = False
+    """Whether the precondition for node-local volumes is on."""
     all_volumes: bool = False
+    """Whether every volume must be accounted for, so that each question holds the run."""
     entries: tuple[Entry, ...] = ()
     declarations: tuple[Declaration, ...] = ()
     checks: tuple[Check, ...] = ()
     """The user's own checks. The checks of a `storage` entry are left out, as they cover only that system."""
     waivers: tuple[str, ...] = ()
     workloads: bool = False
+    """Whether runs compare a successor's workloads with the baseline."""
 
     @classmethod
     def of(cls, parameters: Parameters) -> "Policy":
@@ -74,6 +77,8 @@ class Policy:
 
 @dataclass(frozen=True, slots=True)
 class BoundVolume:
+    """A PersistentVolume that has a claim, with what is known about the location of its data."""
+
     volume: Volume
     backend: Backend
     nodes: frozenset[str] = frozenset()
@@ -136,6 +141,8 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Unguarded:
+    """The volumes of a cluster that the user must be told about."""
+
     questions: tuple[Question, ...] = ()
     local: tuple[BoundVolume, ...] = ()
     """The node-local volumes that hold their own machine unless they are waived. Some are in a question too."""
@@ -144,11 +151,11 @@ class Unguarded:
 
     def local_outside(self, questions: Iterable[Question], policy: Policy) -> list[BoundVolume]:
         """Return the node-local volumes for which none of these questions holds the run already."""
-        asked: set[str] = set()
+        held_volume_names: set[str] = set()
         for question in questions:
             if policy.all_volumes and not is_waived(policy.waivers, RULE, question.name):
-                asked.update(bound.volume.name for bound in question.volumes)
-        return [bound for bound in self.local if bound.volume.name not in asked]
+                held_volume_names.update(bound.volume.name for bound in question.volumes)
+        return [bound for bound in self.local if bound.volume.name not in held_volume_names]
 
 
 def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str]) -> Unguarded:
@@ -158,25 +165,40 @@ def unguarded(volumes: Iterable[BoundVolume], policy: Policy, covered: Set[str])
     selected: dict[Selector, list[BoundVolume]] = {}
     local = []
     disposable = []
+
     for bound in sorted(volumes, key=lambda bound: bound.volume.claim):
-        if bound.backend.place is Place.EXTERNAL or (bound.nodes and bound.volume.claim in covered):
+        is_covered = bool(bound.nodes) and bound.volume.claim in covered
+        if bound.backend.place is Place.EXTERNAL or is_covered:
             continue
         for selector in _deciding_selectors(bound, declarations):
             selected.setdefault(selector, []).append(bound)
+
         declaration = _declaration_for(bound, declarations, policy)
         if bound.nodes and not _releases_its_machine(bound, declaration):
             local.append(bound)
-        if policy.workloads and bound.nodes and declaration and declaration.data is Data.DISPOSABLE:
+        is_disposable = declaration is not None and declaration.data is Data.DISPOSABLE
+        if policy.workloads and bound.nodes and is_disposable:
             disposable.append(bound)
+
         if _needs_an_answer(bound, declaration, policy):
-            is_single = _escapes_the_check(bound, declaration)
-            selector = bound.its_class if is_single else _selector(bound)
-            groups.setdefault((selector, bound.backend.namespace, bound.is_located, is_single), []).append(bound)
+            is_single_replica = _escapes_the_check(bound, declaration)
+            selector = bound.its_class if is_single_replica else _proposed_selector(bound)
+            group_key = (selector, bound.backend.namespace, bound.is_located, is_single_replica)
+            groups.setdefault(group_key, []).append(bound)
+
     questions = []
-    for (selector, _, _, is_single), members in groups.items():
-        reach = tuple(selected.get(selector, members))
-        questions.append(Question(selector, _backend_of(members), tuple(members), reach, is_single))
-    return Unguarded(tuple(sorted(questions, key=lambda question: question.name)), tuple(local), tuple(disposable))
+    for (selector, _, _, is_single_replica), members in groups.items():
+        selected_volumes = tuple(selected.get(selector, members))
+        question = Question(
+            selector=selector,
+            backend=_group_backend(members),
+            volumes=tuple(members),
+            selected=selected_volumes,
+            is_single_replica=is_single_replica,
+        )
+        questions.append(question)
+    questions.sort(key=lambda question: question.name)
+    return Unguarded(tuple(questions), tuple(local), tuple(disposable))
 
 
 def may_be_lost(bound: BoundVolume, policy: Policy) -> bool:
@@ -196,10 +218,11 @@ def holds(question: Question, policy: Policy, pools: Iterable[str]) -> bool:
         return False
     if any(bound.volume.source.has_one_replica for bound in question.volumes):
         return True  # a storage system's check passes until a single replica is wiped
+
     # A config that predates `volumes` cannot say which check protects which volumes, so any check is accepted if all
     # the pools have one. A check whose pool is "" applies to every pool.
-    checked = {check.pool for check in policy.checks}
-    return "" not in checked and not checked.issuperset(pools)
+    checked_pools = {check.pool for check in policy.checks}
+    return "" not in checked_pools and not checked_pools.issuperset(pools)
 
 
 def _needs_an_answer(bound: BoundVolume, declaration: Declaration | None, policy: Policy) -> bool:
@@ -227,7 +250,7 @@ def _escapes_the_check(bound: BoundVolume, declaration: Declaration | None) -> b
     return declaration.storage_class is None and has_one_replica
 
 
-def _selector(bound: BoundVolume) -> Selector:
+def _proposed_selector(bound: BoundVolume) -> Selector:
     """Return what a line for this volume selects.
 
     A driver that spreads data protects all its classes alike. Node-local data depends on the application, so its line
@@ -238,7 +261,8 @@ def _selector(bound: BoundVolume) -> Selector:
     return bound.its_class
 
 
-def _backend_of(members: list[BoundVolume]) -> Backend:
+def _group_backend(members: list[BoundVolume]) -> Backend:
+    """Return the backend of a group of volumes. It counts as on the machines if any of the volumes is."""
     if any(bound.backend.place is Place.MACHINES for bound in members):
         return replace(members[0].backend, place=Place.MACHINES)
     return members[0].backend
@@ -249,6 +273,7 @@ def _deciding_selectors(bound: BoundVolume, lines: Mapping[Selector, Declaration
     drivers = [bound.backend.driver]
     if bound.backend.driver not in (NFS_IN_CLUSTER, bound.volume.source.driver):
         drivers.insert(0, bound.volume.source.driver)
+
     selectors: list[Selector] = [(driver, bound.volume.storage_class) for driver in (*drivers, None)]
     selectors += [(driver, None) for driver in drivers]
     for count, selector in enumerate(selectors, 1):

@@ -14,24 +14,24 @@ from guards.storage.external import EXTERNAL_DRIVERS
 from guards.storage.volumes import Source
 
 NFS = "nfs"
-"""Stands for the in-tree source and the CSI driver, so that both are one question."""
+"""The driver name for both the in-tree NFS source and the CSI driver, so that one line of `volumes` covers both."""
 NFS_IN_CLUSTER = "nfs-in-cluster"
-"""Has its own name, so that a line about a file server elsewhere does not cover it."""
+"""The driver name for NFS that the cluster itself serves, so that a line about a file server does not cover it."""
 
-_WITH_AN_ENTRY = {"driver.longhorn.io": StorageKind.LONGHORN, "linstor.csi.linbit.com": StorageKind.LINSTOR}
-_REPLICATING = frozenset({
+_ENTRY_KIND_BY_DRIVER = {"driver.longhorn.io": StorageKind.LONGHORN, "linstor.csi.linbit.com": StorageKind.LINSTOR}
+_REPLICATING_DRIVERS = frozenset({
     "io.openebs.csi-mayastor", "cstor.csi.openebs.io", "jiva.csi.openebs.io", "pxd.portworx.com", "portworxVolume",
     "csi.storageos.com", "storageos", "lvm.hwameistor.io", "replicated.csi.storage.deckhouse.io", "robin",
 })  # fmt: skip
-_NODE_LOCAL = frozenset({
+_NODE_LOCAL_DRIVERS = frozenset({
     "topolvm.io", "topolvm.cybozu.com", "local.csi.openebs.io", "zfs.csi.openebs.io", "directpv-min-io",
 })  # fmt: skip
-_PATHS = frozenset({"local", "hostPath"})
-_EITHER = frozenset({"pxd.portworx.com", "portworxVolume"})
+_PATH_DRIVERS = frozenset({"local", "hostPath"})
+_HYBRID_DRIVERS = frozenset({"pxd.portworx.com", "portworxVolume"})
 """These replicate over the machines' disks, or attach the volumes of an appliance."""
-_CEPH = re.compile(r"(?:(.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
+_CEPH_DRIVER = re.compile(r"(?:(.+)\.)?(?:rbd|cephfs|nfs|nvmeof)\.csi\.ceph\.com")
 _GENERATED_ID = re.compile(r"[-0-9a-f]{32,36}")
-_SERVICE = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")
+_SERVICE_HOSTNAME = re.compile(r"[^.]+\.[^.]+\.svc(\.|$)")
 
 
 class Place(Enum):
@@ -44,6 +44,8 @@ class Place(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Backend:
+    """The storage behind a volume: its driver, and where that driver keeps the data."""
+
     driver: str
     """The name by which a line of `volumes` selects it."""
     place: Place
@@ -60,11 +62,11 @@ class Backend:
     @property
     def replicates(self) -> bool:
         """Whether it is known to spread data over several machines."""
-        return self.kind is not None or self.driver in _REPLICATING
+        return self.kind is not None or self.driver in _REPLICATING_DRIVERS
 
     @property
     def never_replicates(self) -> bool:
-        return self.driver in _NODE_LOCAL or self.driver in _PATHS
+        return self.driver in _NODE_LOCAL_DRIVERS or self.driver in _PATH_DRIVERS
 
     def can_be_external(self, *, is_pinned: bool = False) -> bool:
         """Return whether the data could be outside the machines, so that `data: external` is worth offering.
@@ -74,9 +76,9 @@ class Backend:
         """
         if self.kind is StorageKind.LINSTOR:
             return not is_pinned  # it can be a client of hosts elsewhere, but pins a volume to its replica
-        if self.driver in _PATHS:
+        if self.driver in _PATH_DRIVERS:
             return False
-        return self.place is not Place.MACHINES or self.kind is StorageKind.ROOK or self.driver in _EITHER
+        return self.place is not Place.MACHINES or self.kind is StorageKind.ROOK or self.driver in _HYBRID_DRIVERS
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,13 +93,13 @@ class Cephs:
 
 def backend_of_system(kind: StorageKind, namespace: str) -> Backend:
     """Return the backend that the volumes of a system on the machines have by default."""
-    drivers = {its_kind: driver for driver, its_kind in _WITH_AN_ENTRY.items()}
+    drivers = {entry_kind: driver for driver, entry_kind in _ENTRY_KIND_BY_DRIVER.items()}
     drivers[StorageKind.ROOK] = f"{namespace}.rbd.csi.ceph.com"
-    return Backend(drivers[kind], Place.MACHINES, kind, namespace)
+    return Backend(driver=drivers[kind], place=Place.MACHINES, kind=kind, namespace=namespace)
 
 
 def is_ceph(source: Source) -> bool:
-    return _CEPH.fullmatch(source.driver) is not None
+    return _CEPH_DRIVER.fullmatch(source.driver) is not None
 
 
 def system_name(kind: StorageKind, namespace: str) -> str:
@@ -108,35 +110,41 @@ def system_name(kind: StorageKind, namespace: str) -> str:
 def backend_of(source: Source, node_addresses: Set[str], cephs: Cephs) -> Backend:
     """Return the backend of a volume's source. `node_addresses` reveal an NFS server that is one of the Nodes."""
     driver = source.driver
-    if kind := _WITH_AN_ENTRY.get(driver):
-        return Backend(driver, Place.MACHINES, kind, NAMESPACES[kind])
-    if match := _CEPH.fullmatch(driver):
-        return _ceph(source, match[1] or "", cephs)
+    if kind := _ENTRY_KIND_BY_DRIVER.get(driver):
+        return Backend(driver=driver, place=Place.MACHINES, kind=kind, namespace=NAMESPACES[kind])
+    if match := _CEPH_DRIVER.fullmatch(driver):
+        return _ceph_backend(source, match[1] or "", cephs)
     if driver in (NFS, "nfs.csi.k8s.io"):
-        return _nfs(source, node_addresses)
-    if driver in _REPLICATING or driver in _NODE_LOCAL:
+        return _nfs_backend(source, node_addresses)
+    if driver in _REPLICATING_DRIVERS or driver in _NODE_LOCAL_DRIVERS:
         return Backend(driver, Place.MACHINES)
     return Backend(driver, Place.EXTERNAL if driver in EXTERNAL_DRIVERS else Place.UNKNOWN)
 
 
-def _ceph(source: Source, prefix: str, cephs: Cephs) -> Backend:
+def _ceph_backend(source: Source, prefix: str, cephs: Cephs) -> Backend:
     """Return the backend of a Ceph volume, with the likeliest namespace of its CephCluster.
 
     `prefix` is the start of the driver's name, as in `rook-ceph.rbd.csi.ceph.com`. It is the namespace of Rook's
     operator, which can serve CephClusters in other namespaces, so it is used only if the volume gives no better hint.
     """
     # Rook's cluster ID is the CephCluster's namespace, except for a RADOS namespace or a subvolume group.
-    named = "" if _GENERATED_ID.fullmatch(source.cluster_id) else source.cluster_id
+    cluster_namespace = "" if _GENERATED_ID.fullmatch(source.cluster_id) else source.cluster_id
     if not prefix:  # Ceph's own driver, whose cluster ID is usually a UUID. One that is a name may be Rook's.
-        return Backend(source.driver, Place.UNKNOWN, StorageKind.ROOK if named else None, named)
-    namespace = named or source.secret_namespace or prefix
+        return Backend(
+            driver=source.driver,
+            place=Place.UNKNOWN,
+            kind=StorageKind.ROOK if cluster_namespace else None,
+            namespace=cluster_namespace,
+        )
+
+    namespace = cluster_namespace or source.secret_namespace or prefix
     place = Place.EXTERNAL if namespace in cephs.external else cephs.others
-    return Backend(source.driver, place, StorageKind.ROOK, namespace)
+    return Backend(driver=source.driver, place=place, kind=StorageKind.ROOK, namespace=namespace)
 
 
-def _nfs(source: Source, node_addresses: Set[str]) -> Backend:
+def _nfs_backend(source: Source, node_addresses: Set[str]) -> Backend:
     if source.server.strip("[]") in node_addresses:
         return Backend(NFS_IN_CLUSTER, Place.MACHINES)
-    if source.is_exported_by_a_pod or _SERVICE.search(source.server):
+    if source.is_exported_by_a_pod or _SERVICE_HOSTNAME.search(source.server):
         return Backend(NFS_IN_CLUSTER, Place.UNKNOWN)  # the pod's own storage may be anywhere
     return Backend(NFS, Place.UNKNOWN)

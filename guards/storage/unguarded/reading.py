@@ -11,6 +11,7 @@ node-local volumes a `storage` entry looks after.
 from collections.abc import Collection, Set
 from dataclasses import dataclass, replace
 
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import flag, text
@@ -45,8 +46,8 @@ class Inventory:
     def unguarded(self, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
         """Return the volumes and systems of this inventory that the policy does not account for."""
         result = unguarded(self.volumes, policy, covered)
-        of_systems = system_questions(self.systems, self.volumes, result.questions, policy)
-        return replace(result, questions=(*result.questions, *of_systems))
+        questions_about_systems = system_questions(self.systems, self.volumes, result.questions, policy)
+        return replace(result, questions=(*result.questions, *questions_about_systems))
 
 
 def read_unguarded(reader: Client, policy: Policy, covered: Set[str] = frozenset()) -> Unguarded:
@@ -60,10 +61,11 @@ def read_inventory(reader: Client, policy: Policy, covered: Set[str] = frozenset
     Ephemeral volumes are left out, because they are deleted with their pod anyway. Recognizing them takes a list of all
     claims. If everything is accounted for, that request is skipped, and the inventory is empty.
     """
-    volumes = _bound_volumes(reader)
+    volumes = _read_bound_volumes(reader)
     systems = systems_on_the_machines(reader, policy) if policy.all_volumes else []
     if not systems and unguarded(volumes, policy, covered) == Unguarded():
         return Inventory([], [])
+
     ephemeral = ephemeral_claims(reader)
     return Inventory([bound for bound in volumes if bound.volume.claim_uid not in ephemeral], systems)
 
@@ -77,41 +79,44 @@ def volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> l
     pinned = local_volumes(reader, nodes)
     if not any(is_ceph(local.volume.source) for local in pinned):
         return pinned
-    cephs = _cephs(reader)
+    cephs = _locate_cephs(reader)
     return [local for local in pinned if backend_of(local.volume.source, set(), cephs).place is not Place.EXTERNAL]
 
 
-def _bound_volumes(reader: Client) -> list[BoundVolume]:
+def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     """Return each bound PersistentVolume with its storage backend and, if it is node-local, its Nodes."""
-    volumes = [volume for volume in reader.list(VOLUME, "", "", read_volume) if volume.bound]
+    volumes = [volume for volume in reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume) if volume.bound]
     if not volumes:
         return []
-    nodes = reader.list(NODE, "", "", read_node)
+
+    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node)
     addresses: set[str] = set()
     for node in nodes:
         addresses.update((node.name, *node.addresses))
-    cephs = _cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else Cephs()
-    placed = nodes_by_volume(reader, volumes, nodes)
-    names = {node.name for node in nodes}
+    cephs = _locate_cephs(reader) if any(is_ceph(volume.source) for volume in volumes) else Cephs()
+    volume_nodes = nodes_by_volume(reader, volumes, nodes)
+    node_names = {node.name for node in nodes}
+
     bound = []
     for volume in volumes:
         backend = backend_of(volume.source, addresses, cephs)
-        pinned = frozenset(placed[volume.name])
-        bound.append(BoundVolume(volume, backend, pinned, is_located=bool(pinned & names)))
+        pinned = frozenset(volume_nodes[volume.name])
+        bound.append(BoundVolume(volume, backend, pinned, is_located=bool(pinned & node_names)))
     return bound
 
 
-def _cephs(reader: Client) -> Cephs:
+def _locate_cephs(reader: Client) -> Cephs:
     """Find out which of Rook's CephClusters only connect to a Ceph outside the machines.
 
     The volumes do not show this, because they have the same driver either way.
     """
     try:
-        clusters = reader.list(CEPH_CLUSTER, "", "", dict)
+        clusters = reader.list(CEPH_CLUSTER, CLUSTER_WIDE, ANY_LABELS, dict)
     except NotServed:
         return Cephs()
     except Forbidden:  # an account from an earlier release may not list CephClusters, so judge by the pods
         return Cephs(others=Place.UNKNOWN) if _rook_runs_no_ceph(reader) else Cephs()
+
     external, internal = set[str](), set[str]()
     for cluster in clusters:
         namespaces = external if flag(cluster, "spec", "external", "enable") else internal
@@ -125,6 +130,6 @@ def _rook_runs_no_ceph(reader: Client) -> bool:
     Finding no daemons proves nothing by itself, because Rook may be shut down or may use other labels. Finding the
     operator's pod rules out both.
     """
-    if any(reader.list(POD, "", labels, bool) for labels in (MONITORS, OSDS)):
+    if any(reader.list(POD, CLUSTER_WIDE, labels, bool) for labels in (MONITORS, OSDS)):
         return False
-    return bool(reader.list(POD, "", OPERATOR, bool))
+    return bool(reader.list(POD, CLUSTER_WIDE, OPERATOR, bool))

@@ -4,7 +4,7 @@ A system can have data without any PersistentVolume, such as the buckets of a Ce
 custom resources, or by its pods if the account may not list those resources.
 """
 
-from guards.kube.access import Kind
+from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import flag, text
@@ -22,7 +22,7 @@ SIGNS = {
     StorageKind.LINSTOR: Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",)),
 }
 """The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
-_PODS = {
+_POD_SELECTORS = {
     StorageKind.ROOK: OSDS,
     StorageKind.LONGHORN: "app=longhorn-manager",
     StorageKind.LINSTOR: "app.kubernetes.io/component=linstor-satellite",
@@ -33,32 +33,33 @@ _PODS = {
 def systems_on_the_machines(reader: Client, policy: Policy) -> list[Backend]:
     """Return the systems that use the machines' disks, but have no `storage` entry. Raises KubeError."""
     systems = []
-    for kind in _PODS:
+    for kind in _POD_SELECTORS:
         if policy.has_entry(kind):
             continue  # a cluster has only one such system, so this saves a request
-        for namespace in sorted(_namespaces(reader, kind)):
+        for namespace in sorted(_find_namespaces(reader, kind)):
             backend = backend_of_system(kind, namespace)
             if not policy.has_entry(backend.system):
                 systems.append(backend)
     return systems
 
 
-def _namespaces(reader: Client, kind: StorageKind) -> set[str]:
+def _find_namespaces(reader: Client, kind: StorageKind) -> set[str]:
     """Return the namespaces in which a storage system of this kind runs."""
     try:
-        namespaces = set(reader.list(SIGNS[kind], "", "", namespace_with_data))
+        namespaces = set(reader.list(SIGNS[kind], CLUSTER_WIDE, ANY_LABELS, namespace_with_data))
     except NotServed:
         return set()
     except Forbidden:  # an account that an earlier release created lacks this permission
-        return _of_pods(reader, kind)
+        return _find_pod_namespaces(reader, kind)
+
     if namespaces and kind is StorageKind.LINSTOR:  # satellites have no namespace
-        return _of_pods(reader, kind) or {NAMESPACES[kind]}
+        return _find_pod_namespaces(reader, kind) or {NAMESPACES[kind]}
     return namespaces - {""}
 
 
-def _of_pods(reader: Client, kind: StorageKind) -> set[str]:
+def _find_pod_namespaces(reader: Client, kind: StorageKind) -> set[str]:
     """Return the namespaces of the pods with which this kind of system serves the machines' disks."""
-    return set(reader.list(POD, "", _PODS[kind], namespace_with_data))
+    return set(reader.list(POD, CLUSTER_WIDE, _POD_SELECTORS[kind], namespace_with_data))
 
 
 def namespace_with_data(item: Object) -> str:

@@ -15,20 +15,21 @@ from guards.storage.volumes import Source
 
 
 def system_questions(
-    systems: Iterable[Backend], volumes: Collection[BoundVolume], asked: Iterable[Question], policy: Policy
+    systems: Iterable[Backend], volumes: Collection[BoundVolume], volume_questions: Iterable[Question], policy: Policy
 ) -> list[Question]:
-    """Return the questions about these systems, which have no entry. `asked` are those about the volumes."""
-    pending = set()
-    for question in asked:
+    """Return the questions about these systems, which have no entry. `volume_questions` are those about the volumes."""
+    systems_in_question = set()
+    for question in volume_questions:
         # A question about a system's volumes already proposes its entry, so a second question is not needed. One about
         # node-local volumes does not count, because a run drops it unless their machines are to be replaced.
         if not question.is_node_local and not is_waived(policy.waivers, RULE, question.name):
-            pending.add(question.backend.system)
+            systems_in_question.add(question.backend.system)
+
     questions = []
     for backend in systems:
         drivers = {bound.backend.driver for bound in volumes if bound.backend.system == backend.system}
-        if backend.system not in pending and not _is_answered(backend, drivers, policy):
-            questions.append(Question((backend.driver, None), backend, ()))
+        if backend.system not in systems_in_question and not _is_answered(backend, drivers, policy):
+            questions.append(Question(selector=(backend.driver, None), backend=backend, volumes=()))
     return questions
 
 
@@ -38,11 +39,13 @@ def _is_answered(backend: Backend, drivers_in_use: Collection[str], policy: Poli
     has_only_volumes = backend.kind is not StorageKind.ROOK
     if has_only_volumes and drivers_in_use:
         return True  # all its data is in volumes, which `decision` examines
+
     for line in policy.declarations:
         if not line.driver or line.storage_class is not None:
             continue
-        by_name = backend_of(Source(driver=line.driver), frozenset(), Cephs())
-        is_about_it = line.driver in drivers_in_use or by_name.system == backend.system
-        if is_about_it and (line.check in policy.cluster_checks or (has_only_volumes and line.data)):
+        line_backend = backend_of(Source(driver=line.driver), frozenset(), Cephs())
+        selects_system = line.driver in drivers_in_use or line_backend.system == backend.system
+        covers_all_data = line.check in policy.cluster_checks or (has_only_volumes and line.data)
+        if selects_system and covers_all_data:
             return True
     return False

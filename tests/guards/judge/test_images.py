@@ -102,7 +102,7 @@ def test_a_kubelet_that_is_not_published_fails_but_an_unreachable_default_regist
 def test_a_default_registry_that_hangs_leaves_the_named_images_their_time(
     server: Faulty, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(probe, "SECONDS", 2.0)
+    monkeypatch.setattr(probe, "LOOKUP_SECONDS", 2.0)
     server.script = [server.hold, reply(404)]
     lookups = probe._Lookups(live.Context(live.Stored([]), live.parameters(), live.snapshot()))
     problems = [lookups.find_problem(Image("a", (server.url,), implied=implied)) for implied in (True, False)]

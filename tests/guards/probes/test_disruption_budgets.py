@@ -155,7 +155,7 @@ def test_precondition_result_is_unknown_when_workload_cluster_returns_an_error(w
 def test_precondition_result_is_unknown_when_workload_cluster_does_not_respond(
     workload: Source, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("guards.probes.volumes.SECONDS", 0.2)
+    monkeypatch.setattr("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 0.2)
     workload.script = [workload.hold]
     (found,) = evaluated(workload, old("w-1"))
     assert found.status == Status.UNKNOWN

@@ -73,7 +73,8 @@ def poll(lab: LargeCluster) -> dict:
         for outcomes in snapshot.probed.outcomes.values():
             unmet.update(outcome.text for outcome in outcomes if outcome.rule not in SETTINGS["waive"])
 
-    with patch("guards.probes.volumes.SECONDS", 600):  # this measures CPU time, also on a busy host
+    # This measures CPU time, also on a busy host.
+    with patch("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 600):
         return {"seconds": computed(once, 2), "memory": peak(), "unmet": sorted(unmet)}
 
 

@@ -8,7 +8,7 @@ from contextlib import closing
 
 from guards.core.workflow_size import ROOM, bytes_per_machine
 from guards.parameters import Parameters
-from guards.probes.volumes import SECONDS
+from guards.probes.workload_reads import WORKLOAD_READ_SECONDS
 from guards.shared.storage import encode_storage
 from tests.meta.bench.argo_nodes import ROOK, LongRun, packed
 from tests.meta.bench.large_cluster import pools
@@ -37,7 +37,7 @@ def preconditions(few: int, many: int) -> Iterator[Row]:
     yield Row("  ratio of the times", f"{large['seconds'] / small['seconds']:.1f} times", "12 times")
     result = measured(many, "permit", delay=0.05)
     figures = f"{result['seconds']:.1f} s; permits: {result['permits']}"
-    yield Row("  slowest evaluation at 50 ms a request", figures, f"{SECONDS:.0f} s; 1")
+    yield Row("  slowest evaluation at 50 ms a request", figures, f"{WORKLOAD_READ_SECONDS:.0f} s; 1")
 
 
 def measured(machines: int, what: str, delay: float = 0) -> dict:

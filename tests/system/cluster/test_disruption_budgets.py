@@ -87,7 +87,7 @@ def test_precondition_fails_exactly_for_pdbs_that_forbid_eviction_when_all_pods_
     reader = admin | {"users": [admin["users"][0] | {"user": {"token": token}}]}
     read_pod = probe.read_pod
     monkeypatch.setattr(probe, "read_pod", lambda item: replace(read_pod(item), node="node-w-1"))
-    monkeypatch.setattr("guards.probes.volumes.SECONDS", 60)
+    monkeypatch.setattr("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 60)
 
     def outcomes(kubeconfig: Object) -> dict[str, Status]:
         tools = Tools(lambda *_: json.dumps(kubeconfig).encode())

@@ -45,7 +45,7 @@ def next_run(lab, seconds):
 
 
 def test_nfs_is_one_question_and_a_later_system_holds_the_next_run_until_its_line_is_pasted(lab, monkeypatch):
-    monkeypatch.setattr("guards.probes.volumes.SECONDS", 120)  # the test machine may be busy
+    monkeypatch.setattr("guards.probes.workload_reads.WORKLOAD_READ_SECONDS", 120)  # the test machine may be busy
     serve(
         lab.management,
         *(crd("argoproj.io/v1alpha1", kind) for kind in ("Workflow", "WorkflowTemplate", "CronWorkflow")),
