@@ -44,7 +44,8 @@ NAMESPACE = "{{workflow.parameters.clusterNamespace}}"
 SCOPE = "{{workflow.parameters.scope}}"
 CLUSTER = f"{NAMESPACE}/{NAME}"
 
-# The conditions. Parameters are text pasted into them: unquoted, `control-plane` is a subtraction.
+# The `when` conditions of the steps. Argo pastes parameters into them as text, so each needs quotes: without them,
+# `control-plane` would be read as a subtraction.
 # A preflight whose pod was lost has no outputs at all; a plain reference to them would make Argo wait forever.
 PREFLIGHT_SAYS_ROLL = "'{{=steps.preflight.outputs?.parameters?.decision ?? 'unknown'}}' == 'roll'"
 HOOKS_TO_TRY = output_of("preflight", CALL)
@@ -93,10 +94,10 @@ def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
     ) as template:
         preflight = scopes.preflight(site, tries_hooks=tries_hooks)
         control_plane, workers = scopes.supervised(site, preflight)
-        last = ending.last_step(site)
+        last_step = ending.last_step(site)
 
-        # A failed step does not end the Workflow (TOLERATED), so that its message is the report's. Instead, the
-        # conditions of each step check those before it.
+        # The Workflow continues after a failed step, so that its final message comes from `report`. The `when`
+        # condition of each step must therefore check the steps before it.
         with Steps(name=ENTRYPOINT):
             if has_sidecar:
                 # Keeps a talosctl image that cannot start from hanging a step: guards.drill.verdict.run_verdict
@@ -121,13 +122,16 @@ def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
                 )
 
             may_roll = all_of(PREFLIGHT_SAYS_ROLL, TRIALS_PASSED if tries_hooks else None)
-            mode = {ENFORCED: as_tag(output_of("preflight", ENFORCED, "1")), AGAIN: "false"} if site.enforced else None
+            scope_arguments = None
+            if site.enforced:
+                is_enforced = as_tag(output_of("preflight", ENFORCED, default="1"))
+                scope_arguments = {ENFORCED: is_enforced, AGAIN: "false"}
 
             # Guards etcd's quorum and the budget while the control plane is replaced: guards.steps.run_control_plane
             Step(
                 name="control-plane",
                 template=control_plane,
-                arguments=mode,
+                arguments=scope_arguments,
                 when=all_of(may_roll, CONTROL_PLANE_IN_SCOPE),
                 continue_on=TOLERATED,
             )
@@ -136,20 +140,26 @@ def of_runs(site: Site, hook_templates: list[Manifest]) -> Manifest:
             Step(
                 name="workers",
                 template=workers,
-                arguments=mode,
+                arguments=scope_arguments,
                 when=all_of(may_roll, WORKERS_IN_SCOPE, CONTROL_PLANE_DONE, STILL_ROLLING if may_wait else None),
                 continue_on=TOLERATED,
             )
 
             # Fails a terminated run. Any afterRollout hooks follow it: guards.steps.run_conclude
-            Step(name=NOT_TERMINATED, template=last)
+            Step(name=NOT_TERMINATED, template=last_step)
 
         # The exit handler, also after a failure. Revokes the permits and sets the result: guards.steps.run_report
         ending.report(site)
 
-    tried = hook_templates if tries_hooks else []
-    trial_templates = trials.templates(site, tried, drill=False) if tried or has_sidecar else []
-    manifest = assemble(site, template, RUN_KEPT, [*hook_templates, *trial_templates], hooks.workflow_fields(site))
+    hooks_to_try = hook_templates if tries_hooks else []
+    trial_templates = trials.templates(site, hooks_to_try, drill=False) if hooks_to_try or has_sidecar else []
+    manifest = assemble(
+        site,
+        template,
+        retention=RUN_KEPT,
+        extra_templates=[*hook_templates, *trial_templates],
+        spec_overrides=hooks.workflow_fields(site),
+    )
     return customized(site, manifest)
 
 
@@ -172,7 +182,9 @@ def of_drills(site: Site, hook_templates: list[Manifest]) -> Manifest:
         service_account_name=DRILLER,
         **steps.pod(site),
     ) as template:
-        drill = steps.step(site, DRILL, steps.output(ROWS, "[]"), steps.output(CALL, ""), evaluates=True)
+        drill = steps.step(
+            site, DRILL, steps.output(ROWS, default="[]"), steps.output(CALL, default=""), runs_checks=True
+        )
 
         with Steps(name="all"):
             if talosctl.image(site):
@@ -185,4 +197,4 @@ def of_drills(site: Site, hook_templates: list[Manifest]) -> Manifest:
             # Tries the hooks and storage steps, and prints the result: guards.drill.verdict.run_verdict
             Step(name=TRIALS, template=TRIALS, arguments={CALL: as_tag(output_of(DRILL, CALL))})
 
-    return assemble(site, template, DRILL_KEPT, trial_templates, {})
+    return assemble(site, template, retention=DRILL_KEPT, extra_templates=trial_templates, spec_overrides={})

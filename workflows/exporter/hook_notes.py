@@ -1,6 +1,6 @@
 """The warnings that `export` prints about hooks: likely mistakes, which a working hook could also contain.
 
-Certain mistakes stop the export earlier, in `manifests.hooks`. A hook's *values* are the inputs that a run gives it,
+Certain mistakes stop the export earlier, in `hook_template`. A hook's *values* are the inputs that a run gives it,
 such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to an `afterMachine` hook.
 """
 

@@ -8,7 +8,7 @@ from workflows.exporter.hand_written import (
     Kustomizations,
 )
 from workflows.manifests import kustomize
-from workflows.manifests.hooks import images_in
+from workflows.manifests.hook_template import images_in
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 

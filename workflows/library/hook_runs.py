@@ -19,8 +19,9 @@ from guards.shared.hooks import Phase
 from guards.shared.text import described
 from workflows.manifests import step_image
 from workflows.manifests.hook_source import VARIABLE
+from workflows.manifests.hook_template import ENCODED
 from workflows.manifests.hook_values import SAMPLES, is_always_empty
-from workflows.manifests.hooks import ENCODED, template_of
+from workflows.manifests.hooks import template_of
 from workflows.manifests.metadata import Manifest
 from workflows.site import Hook, Site, SiteError
 from workflows.site.hook_levels import as_hook, in_order

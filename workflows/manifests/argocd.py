@@ -109,11 +109,11 @@ def health_patch(checks: Mapping[Kind, str] = CHECKS) -> Manifest:
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": "argocd-cm"},
-        "data": {_key(kind): lua for kind, lua in checks.items()},
+        "data": {_health_check_key(kind): lua for kind, lua in checks.items()},
     }
 
 
-def _key(kind: Kind) -> str:
+def _health_check_key(kind: Kind) -> str:
     return f"resource.customizations.health.{kind.group}_{kind.name}"
 
 

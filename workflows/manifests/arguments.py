@@ -11,10 +11,11 @@ from workflows.site import Site
 
 
 def arguments(site: Site) -> list[Parameter]:
-    return [_argument(spec, site) for spec in ASKED]
+    """Return an argument for each run parameter that a submitter can set."""
+    return [_build_argument(spec, site) for spec in ASKED]
 
 
-def _argument(spec: ParameterSpec, site: Site) -> Parameter:
+def _build_argument(spec: ParameterSpec, site: Site) -> Parameter:
     """Return one argument of the WorkflowTemplate.
 
     A required argument gets a `valueFrom` that names a nonexistent ConfigMap, so the run does not start unless the
@@ -25,9 +26,11 @@ def _argument(spec: ParameterSpec, site: Site) -> Parameter:
     description = spec.help
     choices = spec.choices
     if varies_by_cluster(site, spec):
+        # An empty argument makes the steps look up the cluster's own value at run time.
         value = ""
         description = f"{description} Empty: as the site has it for the cluster."
         choices = choices and ("", *choices)
+
     fields: dict[str, Any] = {"value": value}
     if value is None:
         missing_config_map = models.ConfigMapKeySelector(name="capi-rollout-parameter-is-required", key=spec.name)

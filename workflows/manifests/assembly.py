@@ -11,13 +11,24 @@ from workflows.site import Site
 
 
 def assemble(
-    site: Site, generated: WorkflowTemplate, retention: timedelta, more: list[Manifest], fields: Manifest
+    site: Site,
+    generated: WorkflowTemplate,
+    *,
+    retention: timedelta,
+    extra_templates: list[Manifest],
+    spec_overrides: Manifest,
 ) -> Manifest:
-    """Return the manifest of `generated`, with the further templates `more` and the further `fields` of its spec.
+    """Return the finished manifest of the WorkflowTemplate `generated`.
 
-    Only the templates of `generated` get the sidecar and the pinned defaults, so that neither reaches a user's hook.
-    `retention` is how long a finished Workflow is retained.
+    Args:
+        retention: How long a finished Workflow is retained.
+        extra_templates: The templates of hooks and their trials. They are appended unchanged, so a user's hook gets
+            neither the talosctl sidecar nor the timeouts and retry settings of the orchestrator's own steps.
+        spec_overrides: Fields of the spec that replace the generated values.
     """
-    template = pinned(with_talosctl(site, generated.to_dict()), retention)
-    spec = template["spec"]
-    return in_reading_order(template | {"spec": spec | {"templates": [*spec["templates"], *more]} | fields})
+    manifest = with_talosctl(site, generated.to_dict())
+    manifest = pinned(manifest, retention)
+
+    templates = [*manifest["spec"]["templates"], *extra_templates]
+    spec = manifest["spec"] | {"templates": templates} | spec_overrides
+    return in_reading_order(manifest | {"spec": spec})

@@ -1,8 +1,8 @@
-"""The backstop: an optional CronWorkflow that compares each Cluster with its record every ten minutes.
+"""The backstop: an optional CronWorkflow that looks every ten minutes for a rollout that lacks a run.
 
-The record, in the cluster's Lease, says what the last run was asked to do and why it ended. Each execution of the
-CronWorkflow is called a *pass*. A pass can end with a *ping*: a request to an outside monitoring service, which raises
-an alarm if the pings stop.
+It compares each Cluster with the cluster's Lease, which says what the last run was asked to do and why it ended. Each
+execution of the CronWorkflow is called a *pass*. A pass can end with a *ping*: a request to an outside monitoring
+service, which raises an alarm if the pings stop.
 
 The CronWorkflow calls a WorkflowTemplate, so that it also works with `templateReferencing: Strict`. It has no exit
 handler, because Argo exempts those from the deadline.
@@ -31,18 +31,21 @@ from workflows.site import Cluster, Site
 from workflows.site.check_levels import checks_of
 
 DAY = 24 * 60 * 60
-"""One day, in seconds."""
+"""How long the Workflow of a finished pass is retained."""
 
 VERB = "backstop"
 PING = "backstop-ping"
 CLUSTERS_PER_STEP = 100
-"""A step's clusters must fit into the one environment variable that holds its inputs, and into ten minutes."""
+"""The most clusters that one step checks.
+
+Their names must fit into the environment variable with the step's inputs, and the step must end within ten minutes.
+"""
 
 
 @isolated
 def workflow_template(site: Site) -> Manifest:
     """Return the backstop's WorkflowTemplate. It has one step, or parallel ones for a large fleet."""
-    parts = _clusters_by_step(site)
+    cluster_batches = _clusters_by_step(site)
     with WorkflowTemplate(
         name=BACKSTOP,
         namespace=site.argo.namespace,
@@ -51,29 +54,35 @@ def workflow_template(site: Site) -> Manifest:
             "workflows.argoproj.io/title": "CAPI rollout backstop",
             "workflows.argoproj.io/description": "Starts the runs that are due, and announces what waits.",
         },
-        entrypoint=VERB if len(parts) == 1 else "all",
+        entrypoint=VERB if len(cluster_batches) == 1 else "all",
         service_account_name=BACKSTOP,
         active_deadline_seconds=10 * 60,
         **pod(site),
     ) as template:
-        if len(parts) == 1:  # constructing a Script in this context adds it to the template
-            _step(site, VERB, parts[0], site.backstop_ping)
+        if len(cluster_batches) == 1:  # constructing a Script in this context adds it to the template
+            _build_step(site, VERB, cluster_batches[0], site.backstop_ping)
         else:
-            _add_parallel_steps(site, parts)
+            _add_parallel_steps(site, cluster_batches)
     return in_reading_order(pinned(template.to_dict(), timedelta(seconds=DAY)))
 
 
 def exported_templates(site: Site) -> list[Manifest]:
-    """Return the WorkflowTemplate. If it is too large for `kubectl apply`, its steps move to further ones."""
-    whole = workflow_template(site)
-    if not excess(whole):
-        return [whole]
-    (entrypoint,) = (template for template in whole["spec"]["templates"] if "steps" in template)
+    """Return the backstop's WorkflowTemplates, of which there is normally one.
+
+    For a very large fleet, a single WorkflowTemplate exceeds the size limit of `kubectl apply`. It then keeps only
+    the entrypoint, which calls the steps in additional WorkflowTemplates through `templateRef`.
+    """
+    unsplit = workflow_template(site)
+    if not excess(unsplit):
+        return [unsplit]
+
+    (entrypoint,) = (template for template in unsplit["spec"]["templates"] if "steps" in template)
     calls = {call["name"]: call for call in chain.from_iterable(entrypoint["steps"])}
-    scripts = [(template, template) for template in whole["spec"]["templates"] if template is not entrypoint]
-    manifests = [whole | {"spec": whole["spec"] | {"templates": [entrypoint]}}]
+    scripts = [(template, template) for template in unsplit["spec"]["templates"] if template is not entrypoint]
+
+    manifests = [unsplit | {"spec": unsplit["spec"] | {"templates": [entrypoint]}}]
     for name, templates in numbered(f"{BACKSTOP}-steps", packed(scripts, ANNOTATION)):
-        manifests.append(whole | {"metadata": whole["metadata"] | {"name": name}, "spec": {"templates": templates}})
+        manifests.append(unsplit | {"metadata": unsplit["metadata"] | {"name": name}, "spec": {"templates": templates}})
         for template in templates:
             call = calls[template["name"]]
             call["templateRef"] = {"name": name, "template": call.pop("template")}
@@ -83,8 +92,8 @@ def exported_templates(site: Site) -> list[Manifest]:
 def cron_workflow(site: Site) -> Manifest:
     """Return the CronWorkflow. It keeps only one successful and three failed passes in Argo's list.
 
-    A pass terminates the one before it, which can outlast its deadline on a dead Node. An overlap does no harm: both
-    would give a run the same name.
+    A pass on a dead Node can outlast its deadline, so each pass terminates the previous pass. Two passes that overlap
+    cannot start a run twice, because both would give its Workflow the same name.
     """
     cron = CronWorkflow(
         name=BACKSTOP,
@@ -126,21 +135,30 @@ def _clusters_by_step(site: Site) -> list[list[Cluster]]:
 
     The limit on Secrets also bounds the time that a step can lose to notification receivers that are down.
     """
-    parts: list[list[Cluster]] = []
-    mounted: set[str] = set()
+    cluster_batches: list[list[Cluster]] = []
+    mounted_secrets: set[str] = set()
     for cluster in site.clusters:
         secrets = kubeconfig_secrets(site, cluster) | set(filter(None, [site.notify_secret_of(cluster)]))
-        if not parts or len(parts[-1]) == CLUSTERS_PER_STEP or len(mounted | secrets) > MOUNTED_SECRETS:
-            parts.append([])
-            mounted = set()
-        parts[-1].append(cluster)
-        mounted |= secrets
-    return parts
+        fits_last_step = (
+            cluster_batches
+            and len(cluster_batches[-1]) < CLUSTERS_PER_STEP
+            and len(mounted_secrets | secrets) <= MOUNTED_SECRETS
+        )
+        if not fits_last_step:
+            cluster_batches.append([])
+            mounted_secrets = set()
+        cluster_batches[-1].append(cluster)
+        mounted_secrets |= secrets
+    return cluster_batches
 
 
-def _add_parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
-    scripts = {name: _step(site, name, clusters, None) for name, clusters in numbered(VERB, parts)}
-    ping = _step(site, PING, [], site.backstop_ping) if site.backstop_ping else None
+def _add_parallel_steps(site: Site, cluster_batches: list[list[Cluster]]) -> None:
+    """Add an entrypoint to the open Hera context that checks the batches in parallel, and then pings."""
+    scripts = {
+        name: _build_step(site, name, clusters, ping_secret=None) for name, clusters in numbered(VERB, cluster_batches)
+    }
+    ping = _build_step(site, PING, clusters=[], ping_secret=site.backstop_ping) if site.backstop_ping else None
+
     with Steps(name="all") as steps:
         with steps.parallel():
             for name, template in scripts.items():
@@ -150,28 +168,33 @@ def _add_parallel_steps(site: Site, parts: list[list[Cluster]]) -> None:
             Step(name=PING, template=ping, when=" && ".join(conditions))
 
 
-def _step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
+def _build_step(site: Site, name: str, clusters: Sequence[Cluster], ping_secret: str | None) -> Script:
+    """Return the template of a step that checks these clusters, and pings if `ping_secret` is given."""
     url_secrets = dict.fromkeys(filter(None, (*map(site.notify_secret_of, clusters), ping_secret)))
     kubeconfigs: set[str] = set()
     for cluster in clusters:
         kubeconfigs |= kubeconfig_secrets(site, cluster)
     volumes = backstop_volumes(url_secrets, sorted(kubeconfigs), talos_secrets(site) if clusters else [])
-    inputs = _inputs(site, clusters, ping_secret)
-    return script(site, VERB, inputs, name=name, outputs=[summary(), output(MAY_PING, "0")], volumes=volumes)
+
+    inputs = _build_inputs(site, clusters, ping_secret)
+    return script(site, VERB, inputs, name=name, outputs=[summary(), output(MAY_PING, default="0")], volumes=volumes)
 
 
-def _inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:
+def _build_inputs(site: Site, clusters: Sequence[Cluster], ping_secret: str | None) -> list[Parameter]:
+    """Return a step's input parameters. Empty values are left out, so that the step uses its defaults."""
     namespaces = list(dict.fromkeys(cluster.namespace for cluster in clusters)) or [site.argo.namespace]
     kinds = []
     for cluster in clusters:
         if adapter := site.adapter_of(cluster):
             kinds.append(f"{cluster.namespace}/{adapter.kind}")
     is_all_talos = set(kinds) == {f"{namespace}/{TALOS_CONTROL_PLANE}" for namespace in namespaces}
+    control_planes = ",".join(dict.fromkeys(kinds)) or NO_CONTROL_PLANES
+
     # A step sees all control planes of its namespaces, including those of other steps.
     untriggered = [cluster for cluster in site.clusters if cluster.namespace in namespaces and not cluster.trigger]
     values = {
         "namespaces": ",".join(namespaces),
-        "controlPlanes": "" if is_all_talos else ",".join(dict.fromkeys(kinds)) or NO_CONTROL_PLANES,
+        "controlPlanes": None if is_all_talos else control_planes,  # the step assumes Talos by default
         "clusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in clusters),
         "skipClusters": ",".join(f"{cluster.namespace}/{cluster.name}" for cluster in untriggered),
         "starts": site.backstop if isinstance(site.backstop, str) else BackstopStarts.LOST_EVENTS.value,

@@ -44,11 +44,12 @@ def of_runs(site: Site) -> dict[str, str]:
         return _ui_annotations("CAPI rollout: watches, and says when to stop", WATCH_MODE)
     if site.enforced == site.clusters:
         return _ui_annotations("CAPI rollout: control plane first, one machine at a time", ENFORCE_MODE)
+
     names = ", ".join(f"{cluster.namespace}/{cluster.name}" for cluster in site.enforced[:NAMED])
     if len(site.enforced) > NAMED:
         names += f" and {len(site.enforced) - NAMED} more"
-    both = f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
-    return _ui_annotations("CAPI rollout: enforces or watches, by cluster", both)
+    description = f"{names}: {ENFORCE_MODE} Other clusters: {WATCH_MODE}"
+    return _ui_annotations("CAPI rollout: enforces or watches, by cluster", description)
 
 
 _SCOPE_COMMENTS = {
@@ -57,14 +58,15 @@ _SCOPE_COMMENTS = {
     "supervise-{}": "Supervises the {}, and in parallel runs their rounds. Fails if `supervise` does.",
     "queue-{}": "Takes a slot of maxConcurrentClusters, repeats preflight, supervises the {} and runs their rounds.",
 }
-_MACHINES = {"control-plane": "control-plane machines", "workers": "workers"}
+"""The comments of the templates that exist once for the control plane and once for the workers."""
+_NOUN_BY_SCOPE = {"control-plane": "control-plane machines", "workers": "workers"}
 _COMMENTS = {
     "rollout": "The entrypoint. After a failed step, only the last step runs, and then `report`, which fails the run.",
     "preflight": "Changes nothing. Decides `roll` only if there is work to do and the cluster is fit for it.",
     **{
         name.format(scope): text.format(noun)
         for name, text in _SCOPE_COMMENTS.items()
-        for scope, noun in _MACHINES.items()
+        for scope, noun in _NOUN_BY_SCOPE.items()
     },
     "rounds": "One round per machine, in batches of five. `more` and `rest` add batches until `round` is `none`.",
     "next": "Waits until `supervise` ends or names a machine in the Lease. Runs first, and after a failed round.",
@@ -97,34 +99,39 @@ _COMMENTS = {
 _WATCH_MODE_COMMENTS = _COMMENTS | {
     **{
         scope: f"Watches the {noun}, and fails if too many are down. Holds nothing back."
-        for scope, noun in _MACHINES.items()
+        for scope, noun in _NOUN_BY_SCOPE.items()
     },
     "report": "The exit handler, also after a failure or `argo stop`. Notifies, and sets the result.",
 }
 
 _CUSTOM_COMMENT = "Added by the config file's `customize` function."
 
-_ODDITIES = {
+_LEGEND_BY_MARKER = {
     '"default": "e30="': "e30= is base64 of {}. If preflight gives no list of hooks, `trials` gets that and fails.",
     "parameter-is-required": "The ConfigMap capi-rollout-parameter-is-required is absent on purpose: give a value.",
     "/proc/self/maps": "`nothing` is a copy of glibc's loader. A trial runs it instead of the hook's own command.",
     '"patch", "/talosctl"': "The talosctl image has no `cp`. `machineconfig patch` without a patch copies a file.",
 }
-"""The line of the legend for each text that would puzzle a reviewer."""
+"""Extra lines of the legend. Each is added if its key occurs in the manifest's JSON."""
 
 
 def template_comments(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
     names = [template["name"] for template in manifest["spec"]["templates"]]
-    return {name: _comment_for(name, _COMMENTS if ROUNDS in names else _WATCH_MODE_COMMENTS) for name in names}
+    is_enforcing = ROUNDS in names  # only enforce mode has rounds
+    comments = _COMMENTS if is_enforcing else _WATCH_MODE_COMMENTS
+    return {name: _comment_for(name, comments) for name in names}
 
 
 def _comment_for(name: str, comments: dict[str, str]) -> str:
     for phase in Phase:
-        if name.startswith(start := f"{PREFIX}{phase.template}-"):
-            return f"The {phase} hook {name.removeprefix(start)}."
-        if name.startswith(start := f"{TRY}-{phase.template}-"):
-            return f"The trial of the {phase} hook {name.removeprefix(start)}."
+        hook_prefix = f"{PREFIX}{phase.template}-"
+        if name.startswith(hook_prefix):
+            return f"The {phase} hook {name.removeprefix(hook_prefix)}."
+        trial_prefix = f"{TRY}-{phase.template}-"
+        if name.startswith(trial_prefix):
+            return f"The trial of the {phase} hook {name.removeprefix(trial_prefix)}."
+
     base_name = name.rstrip("0123456789").removesuffix("-")  # `backstop-2` has the comment of `backstop`
     return comments.get(base_name, _CUSTOM_COMMENT)
 
@@ -145,5 +152,6 @@ def legend(manifest: Manifest) -> list[str]:
     ]
     if names & {TRIALS, *(phase.template for phase in Phase)}:
         lines.append("`call` is set during a run: base64 of JSON with the hooks or trials to run, and their values.")
+
     text = json.dumps(manifest)
-    return lines + [line for oddity, line in _ODDITIES.items() if oddity in text]
+    return lines + [line for marker, line in _LEGEND_BY_MARKER.items() if marker in text]

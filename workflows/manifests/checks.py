@@ -12,17 +12,23 @@ from workflows.site.storage_expansion import entries_of
 ROLE = "capi-rollout-checks"
 
 
-def secrets(site: Site, *, of_checks: bool = True) -> list[str]:
+def secrets(site: Site, *, include_checks: bool = True) -> list[str]:
     """Return the names of the Secrets that the health checks and the preconditions use.
 
-    If `of_checks` is false, leave out those of the health checks.
+    If `include_checks` is false, leave out those of the health checks.
     """
-    budgets = site.preconditions.disruption_budgets
-    names = {check.source.secret for _, check in _checks_with_namespace(site) if check.source.secret and of_checks}
+    names: set[str] = set()
+    if include_checks:
+        names.update(check.source.secret for _, check in _checks_with_namespace(site) if check.source.secret)
+
     reads_every_cluster = site.preconditions.local_volumes or site.preconditions.workloads
     if any(reads_every_cluster or entries_of(site, cluster) for cluster in site.enforced):
         names.add(KUBECONFIGS)
-    return sorted(names | ({budgets.secret} if budgets and site.enforced else set()))
+
+    budgets = site.preconditions.disruption_budgets
+    if budgets and site.enforced:
+        names.add(budgets.secret)
+    return sorted(names)
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
@@ -36,18 +42,20 @@ def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
         source = check.source
         if not isinstance(source, ObjectCheck) or source.secret:
             continue  # it does not read the management cluster
-        needed = by_namespace.setdefault(source.namespace or namespace, [])
+
+        namespace_rules = by_namespace.setdefault(source.namespace or namespace, [])
         group = source.api_version.rpartition("/")[0]
         if source.name:
-            needed.append(Rule(group, (source.resource,), ("get",), (source.name,)))
+            namespace_rules.append(Rule(group, (source.resource,), verbs=("get",), names=(source.name,)))
         else:
-            needed.append(Rule(group, (source.resource,), ("list",)))
+            namespace_rules.append(Rule(group, (source.resource,), verbs=("list",)))
         if source.allow_empty and source.namespace:
-            needed.append(Rule("", ("namespaces",), ("get",), (source.namespace,)))
-    return {namespace: tuple(dict.fromkeys(needed)) for namespace, needed in by_namespace.items()}
+            namespace_rules.append(Rule("", ("namespaces",), verbs=("get",), names=(source.namespace,)))
+    return {namespace: tuple(dict.fromkeys(namespace_rules)) for namespace, namespace_rules in by_namespace.items()}
 
 
 def _checks_with_namespace(site: Site) -> Iterator[tuple[str, Check]]:
+    """Yield each health check of the clusters in enforce mode, after the namespace of its Cluster."""
     for cluster in site.enforced:
         for check in checks_of(site, cluster):
             yield cluster.namespace, check

@@ -25,13 +25,13 @@ def talos_config_template(cluster: Cluster, pool: Pool, adapter: Talos = TALOS) 
     them.
     """
     return manifest(
-        _api(adapter.bootstrap_template),
+        _api_version(adapter.bootstrap_template),
         TALOS_CONFIG_TEMPLATE.name,
         _metadata(
             cluster,
             _config_name(pool),
-            "-2",
-            {f"{ARGOCD}/sync-options": "Prune=false", f"{ARGOCD}/compare-options": "IgnoreExtraneous"},
+            wave="-2",
+            annotations={f"{ARGOCD}/sync-options": "Prune=false", f"{ARGOCD}/compare-options": "IgnoreExtraneous"},
         ),
         spec={"template": {"spec": _config("worker", pool)}},
     )
@@ -41,9 +41,9 @@ def machine_deployment(cluster: Cluster, pool: Pool) -> Manifest:
     """Return a worker pool's MachineDeployment, in sync wave -1."""
     labels = {CLUSTER_LABEL: cluster.name, DEPLOYMENT_LABEL: pool.name}
     return manifest(
-        _api(MACHINE_DEPLOYMENT),
+        _api_version(MACHINE_DEPLOYMENT),
         MACHINE_DEPLOYMENT.name,
-        _metadata(cluster, pool.name, "-1"),
+        _metadata(cluster, pool.name, wave="-1"),
         spec={
             "clusterName": cluster.name,
             "replicas": pool.replicas,
@@ -78,31 +78,41 @@ def talos_control_plane(cluster: Cluster, pool: ControlPlane, adapter: Talos = T
     Its sync wave (0) comes after the workers', because changing it starts the run.
     """
     return manifest(
-        _api(adapter.kind),
+        _api_version(adapter.kind),
         adapter.kind.name,
-        _metadata(cluster, pool.name, "0"),
+        _metadata(cluster, pool.name, wave="0"),
         spec={
             "replicas": pool.replicas,
             "version": pool.version,
             "rolloutStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0}},
-            **_infrastructure(cluster, pool, adapter),
+            **_infrastructure_reference(cluster, pool, adapter),
             "controlPlaneConfig": {"controlplane": _config("controlplane", pool)},
         },
     )
 
 
-def _infrastructure(cluster: Cluster, pool: ControlPlane, adapter: Talos) -> Manifest:
+def _infrastructure_reference(cluster: Cluster, pool: ControlPlane, adapter: Talos) -> Manifest:
+    """Return the part of a TalosControlPlane's spec that refers to its infrastructure machine template.
+
+    The Talos providers differ in the fields of this reference and in its path, and `adapter` supplies both.
+    """
     provider = cluster.infrastructure[0]
-    named = {"kind": provider.templates, "name": pool.machine_template}
-    reference: Manifest = {"apiGroup": provider.group, **named}
+    kind_and_name = {"kind": provider.templates, "name": pool.machine_template}
+    reference: Manifest = {"apiGroup": provider.group, **kind_and_name}
     if "apiVersion" in adapter.reference_fields:
-        reference = {"apiVersion": f"{provider.group}/{provider.version}", **named, "namespace": cluster.namespace}
+        reference = {
+            "apiVersion": f"{provider.group}/{provider.version}",
+            **kind_and_name,
+            "namespace": cluster.namespace,
+        }
+
+    # Nest the reference under each key of its path below `spec`.
     for key in reversed(adapter.infrastructure_path[1:]):
         reference = {key: reference}
     return reference
 
 
-def _api(kind: Kind) -> str:
+def _api_version(kind: Kind) -> str:
     return f"{kind.group}/{kind.versions[0]}"
 
 
@@ -116,6 +126,7 @@ def _metadata(cluster: Cluster, name: str, wave: str, annotations: dict[str, str
 
 
 def _config(generate_type: str, pool: Pool) -> Manifest:
+    """Return a pool's Talos configuration. `generate_type` is `worker` or `controlplane`."""
     patches = {"strategicPatches": list(pool.strategic_patches)} if pool.strategic_patches else {}
     image = {"imageFactory": pool.image_factory.spec} if pool.image_factory and pool.image_factory.spec else {}
     return {"generateType": generate_type, "talosVersion": pool.talos_version, **patches, **image}

@@ -21,26 +21,35 @@ def customized(site: Site, generated: Manifest) -> Manifest:
     """Return the WorkflowTemplate as the config file's `customize` function leaves it. Raises SiteError."""
     if site.customize is None or not site.hook_files.importable:
         return generated
+
     try:
-        changed = _call_customize(UserFiles(site.hook_files.folder, site.image.reference), site.customize, generated)
-        keeps_runs = bool(site.backstop) or "submitter" in site.service_accounts
-        if unsafe := unsafe_changes(generated, changed, keeps_runs=keeps_runs):
+        files = UserFiles(site.hook_files.folder, site.image.reference)
+        manifest_after = _call_customize(files, site.customize, generated)
+        needs_run_history = bool(site.backstop) or "submitter" in site.service_accounts
+        if violations := unsafe_changes(generated, manifest_after, needs_run_history=needs_run_history):
             advice = "undo that; docs/python.md#change-the-exported-template lists what may change"
-            raise Unusable(f"it {'; it '.join(unsafe)}", advice)
+            raise Unusable(f"it {'; it '.join(violations)}", advice)
     except Unusable as error:
         raise SiteError(f"customize ({site.customize}): {error}") from error
-    ordered: Manifest = in_order_of(generated, changed)
+
+    ordered: Manifest = in_order_of(generated, manifest_after)
     return ordered
 
 
 def _call_customize(files: UserFiles, location: str, generated: Manifest) -> Manifest:
+    """Call the function at `location` (FILE:NAME) on the template, and return the resulting manifest."""
     template = _to_hera(generated)
-    attributes = set(vars(template))
-    returned = files.call(location, template)
-    if returned is not None and returned is not template:
-        raise Unusable(f"it returns {described(returned)}", "change the template that it is given, and return nothing")
-    for name in vars(template).keys() - attributes:  # Hera would ignore it
-        raise Unusable(f"a WorkflowTemplate has no {name}{did_you_mean(name, attributes)}".rstrip("?"), "correct it")
+    known_attributes = set(vars(template))
+    return_value = files.call(location, template)
+    if return_value is not None and return_value is not template:
+        raise Unusable(
+            f"it returns {described(return_value)}", "change the template that it is given, and return nothing"
+        )
+
+    # A misspelt assignment, such as `template.lables = ...`, adds an attribute that Hera would silently ignore.
+    for name in vars(template).keys() - known_attributes:
+        cause = f"a WorkflowTemplate has no {name}{did_you_mean(name, known_attributes)}".rstrip("?")
+        raise Unusable(cause, "correct it")
     return _to_valid_manifest(template)
 
 
@@ -54,6 +63,7 @@ def _to_valid_manifest(template: WorkflowTemplate) -> Manifest:
         reloaded: Manifest = _to_hera(manifest).to_dict()
     except Exception as error:
         raise Unusable(f"the template is invalid ({printable(str(error), 400)})", advice) from error
+
     for path in differences(manifest, reloaded):
         raise Unusable(f"Argo has no such field or value: {path}", advice)
     return reloaded  # without the nulls that Hera writes for its own Step

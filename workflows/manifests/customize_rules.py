@@ -1,4 +1,7 @@
-"""Which changes of a `customize` function keep a run safe. The rules catch mistakes, and are no access control.
+"""Find the changes of the user's `customize` function that would make a run unsafe.
+
+The function may edit the WorkflowTemplate before it is exported. Adding a toleration is harmless, but removing the
+mutex would let two runs work on one cluster. These rules catch such mistakes; they are not access control.
 
 Each `_check_*` function compares a part of the generated WorkflowTemplate (`old`) with the same part after `customize`
 (`new`). It yields a phrase for each change that is refused, such as "changes the entrypoint".
@@ -14,7 +17,7 @@ import yaml
 from workflows.manifests import captions
 from workflows.manifests.metadata import RUNNER, Manifest
 
-_FIXED_IN_THE_SPEC = {
+_FIXED_SPEC_FIELDS = {
     "entrypoint": "the entrypoint",
     "onExit": "the exit handler",
     "serviceAccountName": "the steps' ServiceAccount",
@@ -28,36 +31,36 @@ _FIXED_IN_THE_SPEC = {
     "activeDeadlineSeconds": "activeDeadlineSeconds; set `argo.deadline` in the config file",
 }
 """The fields of the WorkflowTemplate's spec that must stay as they are. Each has the words for its error message."""
-_FREE_IN_A_POD = frozenset((
+_EDITABLE_POD_FIELDS = frozenset((
     "affinity", "annotations", "archiveLocation", "hostAliases", "metadata", "metrics", "nodeSelector",
     "priorityClassName", "schedulerName", "securityContext", "tolerations",
 ))  # fmt: skip
-_FREE_IN_A_CONTAINER = frozenset(("imagePullPolicy", "resources", "securityContext"))
-_APPENDABLE = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volumes"))
+_EDITABLE_CONTAINER_FIELDS = frozenset(("imagePullPolicy", "resources", "securityContext"))
+_APPEND_ONLY_FIELDS = frozenset(("env", "initContainers", "sidecars", "volumeMounts", "volumes"))
 """The lists that may get further entries. Every field of a step that is in none of these three sets is fixed."""
 _RESERVED_VARIABLE = re.compile(r"(CAPI_)?ROLLOUT_|ARGO_|KUBECONFIG$|KUBERNETES_|PYTHON|PATH$")
 """The environment variables that would change a step's parameters, its cluster or its program."""
-_FIXED_IN_A_POD = (
+_FIXED_POD_FIELDS = (
     "serviceAccountName",
     "serviceAccount",
     "automountServiceAccountToken",
     "activeDeadlineSeconds",
     "terminationGracePeriodSeconds",
 )
-_REFERENCE = "(templateRef)"
+_ANY_TEMPLATE_REF = "(templateRef)"
 """Stands for any `templateRef` among the names of the called templates."""
 
 
-def unsafe_changes(before: Manifest, after: Manifest, *, keeps_runs: bool) -> list[str]:
+def unsafe_changes(before: Manifest, after: Manifest, *, needs_run_history: bool) -> list[str]:
     """Return a phrase for each change that is refused.
 
-    `keeps_runs` says that the retention of finished runs must not change, because the backstop or a rollout step looks
-    them up.
+    `needs_run_history` says that the retention of finished runs must not change, because the backstop or a rollout
+    step looks them up.
     """
     old = before["spec"]
     new = after.get("spec", {})
     changes = [*_check_metadata(before["metadata"], after.get("metadata", {})), *_check_spec(old, new)]
-    if keeps_runs and new.get("ttlStrategy") != old["ttlStrategy"]:
+    if needs_run_history and new.get("ttlStrategy") != old["ttlStrategy"]:
         changes.append(
             "changes ttlStrategy, but the backstop and rollout steps take a deleted run for one that never started"
         )
@@ -75,22 +78,33 @@ def _check_metadata(old: Manifest, new: Manifest) -> Iterator[str]:
 def _check_spec(old: Manifest, new: Manifest) -> Iterator[str]:
     if not _keeps_entries(old["synchronization"]["mutexes"], new.get("synchronization", {}).get("mutexes")):
         yield "removes or changes the cluster's mutex"
+
     for event, hook in old["hooks"].items():
         if new.get("hooks", {}).get(event) != hook:
             yield "removes or changes the exit handler" if event == "exit" else f"changes the lifecycle hook {event}"
-    for key, description in _FIXED_IN_THE_SPEC.items():
+
+    for key, description in _FIXED_SPEC_FIELDS.items():
         if new.get(key) != old.get(key):
             yield f"changes {description}"
+
     if not _keeps_entries(old["arguments"]["parameters"], new.get("arguments", {}).get("parameters")):
         yield "changes a run parameter; set its default under `parameters` in the config file"
-    if not old["workflowMetadata"]["labels"].items() <= new.get("workflowMetadata", {}).get("labels", {}).items():
-        yield "removes a label by which runs are found (workflowMetadata)"
-    for key in old["workflowMetadata"]["labels"].keys() | old["workflowMetadata"].get("labelsFrom", {}).keys():
-        before, after = (spec.get("workflowMetadata", {}).get("labelsFrom", {}).get(key) for spec in (old, new))
-        if before != after:
-            yield f"changes the label {key}, by which runs are found (workflowMetadata.labelsFrom)"
+
+    yield from _check_run_labels(old["workflowMetadata"], new.get("workflowMetadata", {}))
     yield from _check_pod_spec_patch(new.get("podSpecPatch", ""), "the template")
     yield from _check_step(old.get("templateDefaults", {}), new.get("templateDefaults", {}), "templateDefaults")
+
+
+def _check_run_labels(old: Manifest, new: Manifest) -> Iterator[str]:
+    """Require that `workflowMetadata` keeps its labels, and that `labelsFrom` overrides none of them."""
+    if not old["labels"].items() <= new.get("labels", {}).items():
+        yield "removes a label by which runs are found (workflowMetadata)"
+
+    old_expressions = old.get("labelsFrom", {})
+    new_expressions = new.get("labelsFrom", {})
+    for key in old["labels"].keys() | old_expressions.keys():
+        if old_expressions.get(key) != new_expressions.get(key):
+            yield f"changes the label {key}, by which runs are found (workflowMetadata.labelsFrom)"
 
 
 def _check_templates(old: Manifest, new: Manifest) -> Iterator[str]:
@@ -103,20 +117,20 @@ def _check_templates(old: Manifest, new: Manifest) -> Iterator[str]:
             yield f"repeats step {name}"
 
     # The lifecycle hooks, steps and templates that the user has added. Each of them can call a template.
-    added: list[Any] = [hook for event, hook in new.get("hooks", {}).items() if event not in old["hooks"]]
+    additions: list[Any] = [hook for event, hook in new.get("hooks", {}).items() if event not in old["hooks"]]
     for name, template in zip(names, new.get("templates", []), strict=True):
         if name == old["entrypoint"]:
             old_groups = generated[name]["steps"]
             new_groups = template.get("steps", [])
-            added += _added_steps(old_groups, new_groups)
+            additions += _added_steps(old_groups, new_groups)
             yield from _check_step_order(old_groups, new_groups)
             yield from _check_step(generated[name], template | {"steps": old_groups}, f"step {name}")
         elif name in generated:
             yield from _check_step(generated[name], template, f"step {name}")
         else:
-            added.append(template)
+            additions.append(template)
             yield from _check_added_template(name, template)
-    yield from _check_calls(added, generated, names)
+    yield from _check_calls(additions, generated, names)
 
 
 def _added_steps(old_groups: list[Any], new_groups: list[Any]) -> Iterator[Manifest]:
@@ -135,10 +149,10 @@ def _check_added_template(name: str, template: Manifest) -> Iterator[str]:
         yield f"adds a template {name} without a ServiceAccount of its own, so it could write permits"
 
 
-def _check_calls(added: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
+def _check_calls(additions: list[Any], generated: dict[str, Manifest], names: list[str]) -> Iterator[str]:
     """Allow the added parts to call only added templates."""
-    for name in dict.fromkeys(_called_templates(added)):
-        if name == _REFERENCE:  # a run's result is read from its nodes by their templates' names
+    for name in dict.fromkeys(_called_templates(additions)):
+        if name == _ANY_TEMPLATE_REF:  # a run's result is read from its nodes by their templates' names
             yield "uses a templateRef, whose steps could be taken for ours; call it from a hook instead"
         elif name in generated:
             yield f"calls step {name} from another place, without its conditions"
@@ -169,7 +183,7 @@ def _called_templates(part: Any) -> Iterator[str]:
             if key in ("template", "onExit") and isinstance(value, str):
                 yield value
             elif key == "templateRef":
-                yield _REFERENCE
+                yield _ANY_TEMPLATE_REF
             elif key in ("steps", "dag", "tasks", "inline"):
                 yield from _called_templates(value)
             elif key == "hooks":
@@ -177,18 +191,19 @@ def _called_templates(part: Any) -> Iterator[str]:
 
 
 def _check_step(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
+    """Compare two versions of a generated template. `where` names the template in the phrases."""
     for key in _changed_keys(old, new):
         if key in ("script", "container") and key in old and key in new:
             yield from _check_container(old[key], new[key], where)
         elif key == "podSpecPatch" and key not in old:
             yield from _check_pod_spec_patch(new[key], where)
-        elif key not in _FREE_IN_A_POD:
+        elif key not in _EDITABLE_POD_FIELDS:
             yield from _check_only_appended(key, old, new, where)
 
 
 def _check_container(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
     for key in _changed_keys(old, new):
-        if key not in _FREE_IN_A_CONTAINER:
+        if key not in _EDITABLE_CONTAINER_FIELDS:
             yield from _check_only_appended(key, old, new, where)
     for variable in new.get("env", []):
         if variable not in old.get("env", []) and _RESERVED_VARIABLE.match(variable.get("name", "")):
@@ -196,24 +211,28 @@ def _check_container(old: Manifest, new: Manifest, where: str) -> Iterator[str]:
 
 
 def _check_only_appended(key: str, old: Manifest, new: Manifest, where: str) -> Iterator[str]:
-    if key not in _APPENDABLE:
+    if key not in _APPEND_ONLY_FIELDS:
         yield f"changes `{key}` of {where}"
     elif not _keeps_entries(old.get(key, []), new.get(key)):
         yield f"replaces an entry in `{key}` of {where}; append to that list instead"
 
 
 def _check_pod_spec_patch(text: str, where: str) -> Iterator[str]:
+    """Apply the rules for a pod and its main container to the YAML or JSON text of a `podSpecPatch`."""
     where = f"the podSpecPatch of {where}"
     try:
         patch = yaml.safe_load(text) or {}
-        mains = [container for container in patch.get("containers", []) if container.get("name") in ("main", None)]
+        main_containers = [
+            container for container in patch.get("containers", []) if container.get("name") in ("main", None)
+        ]
     except (yaml.YAMLError, AttributeError, TypeError):
         yield f"sets {where} to something that is no pod spec in YAML or JSON, so its effect is unknown"
         return
+
     for key in patch:
-        if key in _FIXED_IN_A_POD or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
+        if key in _FIXED_POD_FIELDS or str(key).startswith("$"):  # `$patch: replace` would drop the rest of the pod
             yield f"sets `{key}` in {where}"
-    for main in mains:
+    for main in main_containers:
         yield from _check_container({"name": main.get("name")}, main, where)
 
 
@@ -222,11 +241,11 @@ def _changed_keys(old: Manifest, new: Manifest) -> list[str]:
 
 
 def _keeps_entries(old: list[Any], new: list[Any] | None) -> bool:
-    """Return whether every entry is still there, unchanged, and has no namesake that could override it."""
+    """Return whether every old entry is unchanged, and no added entry overrides one by using its name."""
     new = new or []
     names = [entry.get("name") for entry in old]
-    has_namesake = any(entry not in old and entry.get("name") in names for entry in new)
-    return all(entry in new for entry in old) and not has_namesake
+    reuses_a_name = any(entry not in old and entry.get("name") in names for entry in new)
+    return all(entry in new for entry in old) and not reuses_a_name
 
 
 def differences(left: Any, right: Any, path: str = "") -> Iterator[str]:

@@ -31,10 +31,12 @@ def last_step(site: Site) -> Suspend | Steps:
     not_terminated = Suspend(name=NOT_TERMINATED, duration="1s")
     if not site.hooks_in(Phase.AFTER_ROLLOUT):
         return not_terminated
+
     ended = Suspend(name="ended", duration="0s")
-    exit_hook = {"exit": models.LifecycleHook(template=_finish(site).name)}
+    exit_hook = {"exit": models.LifecycleHook(template=_build_finish_template(site).name)}
     with Steps(name=CUT_SHORT):
         Step(name="ended", template=ended, hooks=exit_hook, continue_on=TOLERATED)
+
     with Steps(name=ENDING) as ending:
         Step(name=NOT_TERMINATED, template=not_terminated)
         Step(name="ended", template=ended, hooks=exit_hook, continue_on=TOLERATED)
@@ -43,20 +45,28 @@ def last_step(site: Site) -> Suspend | Steps:
 
 
 def report(site: Site) -> Script:
-    """Return the Workflow's exit handler. It is a single pod, whose message Argo makes that of a failed run."""
-    figures = [output(name, "0") for name in FIGURES]
-    stored = [stored_timeline()] if site.argo.artifacts else []
+    """Return the Workflow's exit handler. If this pod fails, Argo shows its message as the message of the run."""
+    metric_outputs = [output(name, default="0") for name in FIGURES]
+    artifacts = [stored_timeline()] if site.argo.artifacts else []
     return step(
-        site, "report", as_global_output(summary()), timeline(), *figures, *stored, retried=False, metrics=METRICS
+        site,
+        "report",
+        as_global_output(summary()),
+        timeline(),
+        *metric_outputs,
+        *artifacts,
+        retried=False,
+        metrics=METRICS,
     )
 
 
 def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
     """Return the Workflow's lifecycle hooks.
 
-    After `argo stop` or a failed step that the user has added, the entrypoint ends before the `afterRollout` hooks.
-    They then run from here, unless `conclude` finds that they have run. They could not follow a stopped pod in the
-    entrypoint, because Argo fails every node that does until the pod has exited.
+    After `argo stop`, or after a step that the user has added fails, the entrypoint ends before it reaches the
+    `afterRollout` hooks. The lifecycle hook `cut-short` then runs them, unless the step `conclude` finds that they
+    have run already. An ordinary step cannot do this, because Argo fails every step that follows a stopped pod
+    until that pod has exited.
     """
     hooks = {"exit": models.LifecycleHook(template="report")}
     if site.hooks_in(Phase.AFTER_ROLLOUT):
@@ -64,17 +74,17 @@ def lifecycle_hooks(site: Site) -> dict[str, models.LifecycleHook]:
     return hooks
 
 
-def _finish(site: Site) -> Steps:
+def _build_finish_template(site: Site) -> Steps:
     """Return the template in which `conclude` names the `afterRollout` hooks that are due, and Argo runs them."""
-    conclude = step(site, CONCLUDE, output(CALL, ""), tells=False)
-    call = output_of(CONCLUDE, CALL)
+    conclude = step(site, CONCLUDE, output(CALL, default=""), notifies=False)
+    due_hooks = output_of(CONCLUDE, CALL)
     with Steps(name=FINISH) as finish:  # without a title: Argo knows an exit handler by its display name
         Step(name=CONCLUDE, template=conclude, continue_on=TOLERATED)
         Step(
             name=Phase.AFTER_ROLLOUT.template,
             template=Phase.AFTER_ROLLOUT.template,
-            arguments={CALL: as_tag(call)},
-            when=as_tag(f"({call}) != ''"),
+            arguments={CALL: as_tag(due_hooks)},
+            when=as_tag(f"({due_hooks}) != ''"),
             continue_on=TOLERATED,
         )
     return finish

@@ -77,6 +77,8 @@ class Filters(_Part):
 
 
 class Dependency(_Part):
+    """A Sensor's subscription to one event of an EventSource."""
+
     name: str
     event_source_name: str
     event_name: str
@@ -92,9 +94,7 @@ class Origin(_Part):
 
 
 class Fill(_Part):
-    """A trigger parameter: a value from the event, written to the path `dest` in the created object (list items by
-    index).
-    """
+    """Copies a value from the event to the path `dest` in the created object. A list item is addressed by index."""
 
     src: Origin
     dest: str
@@ -105,6 +105,8 @@ class Source(_Part):
 
 
 class Creation(_Part):
+    """The action of a trigger: create the object in `source`, after filling in `parameters`."""
+
     operation: Literal["create"] = "create"
     source: Source
     parameters: list[Fill]
@@ -164,6 +166,8 @@ class JetStream(_Part):
 
 
 class RestrictedJetStream(JetStream):
+    """A JetStream bus whose pods meet the `restricted` Pod Security Standard."""
+
     security_context: Manifest = Field(default_factory=pod_context)
     container_template: Container = Container()
     reloader_container_template: Container = Container()

@@ -4,6 +4,7 @@ from hera.workflows import models
 from hera.workflows.parameter import Parameter
 
 TOLERATED = models.ContinueOn(failed=True, error=True)
+"""The `continue_on` value that lets the following steps run after a step has failed or lost its pod."""
 
 
 def as_tag(expression: str) -> str:
@@ -12,10 +13,10 @@ def as_tag(expression: str) -> str:
 
 
 def output_of(step: str, name: str, default: str = "") -> str:
-    """Return an Argo expression for a step's output parameter that falls back to `default` if the step was skipped or
-    lost its pod.
+    """Return an Argo expression for a step's output parameter.
 
-    A plain reference to an output that does not exist makes Argo wait forever.
+    The expression gives `default` if the step was skipped or lost its pod. A plain reference to an output that does
+    not exist would make Argo wait forever.
     """
     return f"steps['{step}'].outputs?.parameters?.['{name}'] ?? '{default}'"
 
@@ -26,7 +27,7 @@ def has_not_failed(step: str) -> str:
 
 
 def all_of(*conditions: str | None) -> str:
-    """Return the `when` condition that all of these hold. None stands for one that does not apply."""
+    """Join `when` conditions with `&&`, and skip any that is None."""
     return " && ".join(filter(None, conditions))
 
 

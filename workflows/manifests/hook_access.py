@@ -11,7 +11,7 @@ from workflows.site.hooks import Hook
 
 VOLUME = "workload-kubeconfig"
 FOLDER = "/var/run/capi-rollout/workload"
-_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.clusterName}}"
+_CLUSTER_KEY = "{{workflow.parameters.clusterNamespace}}.{{workflow.parameters.clusterName}}"
 
 
 def secret_of(phase: Phase, hook: Hook) -> str:
@@ -26,15 +26,21 @@ def with_kubeconfig(phase: Phase, hook: Hook, template: Manifest) -> Manifest:
     """
     if not hook.workload_rules:
         return template
-    source = {"secretName": secret_of(phase, hook), "items": [{"key": _KEY, "path": "kubeconfig"}]}
-    changed: Manifest = {
-        kind: _mount_kubeconfig(template[kind]) for kind in ("script", "container") if kind in template
-    }
-    if group := template.get("containerSet"):
-        changed["containerSet"] = group | {"containers": list(map(_mount_kubeconfig, group["containers"]))}
-    if not changed:
+
+    container_fields: Manifest = {}
+    for kind in ("script", "container"):
+        if kind in template:
+            container_fields[kind] = _mount_kubeconfig(template[kind])
+    if container_set := template.get("containerSet"):
+        container_fields["containerSet"] = container_set | {
+            "containers": list(map(_mount_kubeconfig, container_set["containers"]))
+        }
+    if not container_fields:
         raise Unusable("it has workloadRules, but no container of its own", "use a Script, Container or ContainerSet")
-    return template | changed | {"volumes": [*template.get("volumes", []), {"name": VOLUME, "secret": source}]}
+
+    secret = {"secretName": secret_of(phase, hook), "items": [{"key": _CLUSTER_KEY, "path": "kubeconfig"}]}
+    volumes = [*template.get("volumes", []), {"name": VOLUME, "secret": secret}]
+    return template | container_fields | {"volumes": volumes}
 
 
 def _mount_kubeconfig(container: Manifest) -> Manifest:

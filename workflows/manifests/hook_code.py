@@ -27,7 +27,7 @@ from workflows.manifests.metadata import Manifest
 from workflows.manifests.user_code import UserFiles
 from workflows.site.hooks import Hook
 
-_NO_RUNNER = "a hook does not use Hera's runner, which needs Hera and the hook's file in the image"
+_NO_RUNNER_MESSAGE = "a hook does not use Hera's runner, which needs Hera and the hook's file in the image"
 _STANDARD_STEP_IMAGE = re.compile(r"/guards:\d+\.\d+\.\d+(@|$)")
 """The step image under the name and tag that the installation guide gives it."""
 
@@ -54,12 +54,14 @@ class Loader:
             template = _build_manifest(definition)
             self._require_imports(template, has_explicit_image=False)
             return template, None
+
         function = definition.source
         script = _as_inline_script(definition, function, hook)
         # A file is imported with our image as Hera's default. A function that was passed through the Python API was
         # decorated earlier, so it has the default of the calling program.
         if not from_file and _has_default_image(definition):
             script.image = self._image
+
         template = _build_manifest(script)
         self._require_imports(template, has_explicit_image=_decorator_sets_image(definition))
         return template, function
@@ -84,10 +86,11 @@ def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Ho
         script.source = program(function, hook.with_, hook.values)
     except Unusable as error:
         if is_for_runner:
-            raise Unusable(f"{_NO_RUNNER}; {error.cause}", error.advice) from error
+            raise Unusable(f"{_NO_RUNNER_MESSAGE}; {error.cause}", error.advice) from error
         raise
     if is_for_runner:
         script.args = None  # Hera has set them to start its runner
+
     script.constructor = InlineScriptConstructor()
     return script
 
@@ -114,13 +117,17 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
         subject = "its return value" if name == "return" else f"its parameter {name}"
         if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
             raise Unusable(f"{subject} is a Hera Input or Output", advice)
-        marks = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
-        for mark in marks:
-            if isinstance(mark, Artifact):
+
+        markers = get_args(annotation)[1:] if get_origin(annotation) is Annotated else ()
+        for marker in markers:
+            if isinstance(marker, Artifact):
                 raise Unusable(f"{subject} is annotated as an Artifact, which would not be read or written", advice)
-            if isinstance(mark, Parameter) and name != "return" and (mark.output or mark.name not in (None, name)):
-                raise Unusable(f"{subject} is annotated as the Parameter {mark.name}, which it would not get", advice)
-            if isinstance(mark, Parameter) and (mark.loads or mark.dumps):
+            if not isinstance(marker, Parameter):
+                continue
+            is_renamed = marker.name not in (None, name)
+            if name != "return" and (marker.output or is_renamed):
+                raise Unusable(f"{subject} is annotated as the Parameter {marker.name}, which it would not get", advice)
+            if marker.loads or marker.dumps:
                 raise Unusable(f"{subject} has a Parameter with `loads` or `dumps`, which would not be called", advice)
 
 
@@ -130,7 +137,8 @@ def _has_default_image(script: Script) -> bool:
     Hera fills in the default, so `script.image` alone cannot show this. The decorator's source code is therefore
     searched for `image=` too.
     """
-    return script.image in (global_config.image, type(global_config)().image) and not _decorator_sets_image(script)
+    builtin_default = type(global_config)().image
+    return script.image in (global_config.image, builtin_default) and not _decorator_sets_image(script)
 
 
 def _decorator_sets_image(script: Script) -> bool:

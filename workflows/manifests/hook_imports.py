@@ -22,9 +22,9 @@ DEFINE = "add the import inside the function, or correct the name"
 _IMPORT_ERRORS = {"ImportError", "ModuleNotFoundError", "Exception", "BaseException"}
 _LOOPS = (ast.For, ast.While, ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 _BRANCHES = (ast.If, ast.IfExp, ast.BoolOp, ast.Match, ast.ExceptHandler, ast.Lambda, *_LOOPS)
-_CHANGES_PATH = re.compile(r"sys\.(path|modules|meta_path)\b|from sys import .*\bpath\b|addsitedir|\bpip3?\b")
-_MAKES_NAMES = re.compile(r"import \*|\b(globals|vars|exec|builtins|__builtins__|NameError)\b")
-_SETS_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
+_CODE_CHANGES_PATH = re.compile(r"sys\.(path|modules|meta_path)\b|from sys import .*\bpath\b|addsitedir|\bpip3?\b")
+_DEFINES_NAMES_DYNAMICALLY = re.compile(r"import \*|\b(globals|vars|exec|builtins|__builtins__|NameError)\b")
+_POD_CHANGES_PATH = re.compile(r"PYTHON(PATH|HOME|USERBASE)|envFrom|/opt/capi-rollout|(site|dist)-packages")
 
 
 class Need(IntEnum):
@@ -47,11 +47,13 @@ class Import:
 def program_of(template: Manifest) -> ast.Module | None:
     """Return the syntax tree of a template's Python script, or None if it has none that can be parsed."""
     script = template.get("script", {})
-    if not (script.get("command") or [""])[0].rpartition("/")[2].startswith("python"):
+    command = script.get("command") or [""]
+    executable = command[0].rpartition("/")[2]
+    if not executable.startswith("python"):
         return None
     try:
         return ast.parse(str(script.get("source", "")))
-    except (SyntaxError, ValueError):  # Argo may fill in tags first
+    except (SyntaxError, ValueError):  # the source may be valid only after Argo has replaced its `{{...}}` tags
         return None
 
 
@@ -59,7 +61,7 @@ def imports_of(template: Manifest) -> list[Import]:
     """Return what a template's Python script imports, with statements or with literal names in calls."""
     if (program := program_of(template)) is None:
         return []
-    highest_need = Need.SOMETIMES if _adds_modules(template, program) else Need.ALWAYS
+    highest_need = Need.SOMETIMES if _may_add_modules(template, program) else Need.ALWAYS
     needs = _collect_needs(program, highest_need, _imported_modules)
     return [Import(module, need) for module, need in needs.items()]
 
@@ -69,13 +71,15 @@ def undefined_names(template: Manifest) -> dict[str, Need]:
     program = program_of(template)
     if program is None:
         return {}
+
     source = template["script"].get("source", "")
-    if "{{" in source or _MAKES_NAMES.search(source):
-        return {}  # names can come into being that the syntax does not show
+    if "{{" in source or _DEFINES_NAMES_DYNAMICALLY.search(source):
+        return {}  # an Argo tag, `import *` or `exec` can define names that the syntax tree does not show
     try:
         symbols = list(_global_symbols(symtable.symtable(source, "<hook>", "exec")))
     except SyntaxError:
         return {}
+
     defined = {symbol.get_name() for symbol in symbols if symbol.is_assigned() or symbol.is_imported()}
     defined.update(dir(builtins))
     undefined = {symbol.get_name() for symbol in symbols if not symbol.get_name().startswith("__")} - defined
@@ -93,25 +97,27 @@ def require_importable(template: Manifest, *, in_step_image: bool) -> None:
 
     `in_step_image` says that the script runs in the standard step image, whose modules are known.
     """
-    needed = [imported.module for imported in imports_of(template) if imported.need is Need.ALWAYS]
-    if relative := [module for module in needed if module.startswith(".")]:
+    required_modules = [imported.module for imported in imports_of(template) if imported.need is Need.ALWAYS]
+    if relative := [module for module in required_modules if module.startswith(".")]:
         raise Unusable(
             f"it has a relative import ({relative[0]}), but only the function is exported",
             f"move that code into the function, or import it by its full name and {OWN_IMAGE}",
         )
+
     if undefined := [name for name, need in undefined_names(template).items() if need is Need.ALWAYS]:
         raise Unusable(f"it uses {', '.join(undefined)} without importing or defining it", DEFINE)
-    if in_step_image and (missing := [module for module in needed if not step_image.may_have(module)]):
+
+    if in_step_image and (missing := [module for module in required_modules if not step_image.may_have(module)]):
         raise Unusable(
             f"it imports {', '.join(missing)}, which the step image lacks; no file beside the hook is exported either",
             f"{OWN_IMAGE}, or move the code into the function",
         )
 
 
-def _adds_modules(template: Manifest, program: ast.Module) -> bool:
+def _may_add_modules(template: Manifest, program: ast.Module) -> bool:
     """Return whether the pod may find modules that are not in its image."""
     settings = template | {"script": template["script"] | {"source": ""}}
-    return bool(_CHANGES_PATH.search(ast.unparse(program)) or _SETS_PATH.search(str(settings)))
+    return bool(_CODE_CHANGES_PATH.search(ast.unparse(program)) or _POD_CHANGES_PATH.search(str(settings)))
 
 
 def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
@@ -120,20 +126,22 @@ def _global_symbols(scope: symtable.SymbolTable) -> Iterator[symtable.Symbol]:
         yield from _global_symbols(child)
 
 
-def _collect_needs(node: ast.AST, need: Need, find: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
-    """Return how much the code depends on each name that `find` sees in it.
+def _collect_needs(node: ast.AST, need: Need, find_names: Callable[[ast.AST], list[str]]) -> dict[str, Need]:
+    """Return how much the code depends on each name that `find_names` sees in it.
 
     `need` is the need of `node` itself, which nothing inside it can exceed. A name that occurs several times gets its
     highest need.
     """
-    needs = dict.fromkeys(find(node), need)
+    needs = dict.fromkeys(find_names(node), need)
     for child in ast.iter_child_nodes(node):
-        for name, child_need in _collect_needs(child, min(need, _need_of_child(node, child)), find).items():
+        highest_need = min(need, _need_of_child(node, child))
+        for name, child_need in _collect_needs(child, highest_need, find_names).items():
             needs[name] = max(child_need, needs.get(name, child_need))
     return needs
 
 
 def _imported_modules(node: ast.AST) -> list[str]:
+    """Return the modules that one node imports, as a statement or as a call such as `import_module("yaml")`."""
     match node:
         case ast.Import(names):
             return [alias.name for alias in names]
@@ -155,10 +163,11 @@ def _need_of_child(parent: ast.AST, child: ast.AST) -> Need:
         case ast.If(test, body) if child in body and re.search(r"TYPE_CHECKING|find_spec", ast.unparse(test)):
             return Need.OPTIONAL
         case ast.Try(body, handlers) | ast.TryStar(body, handlers) if child in body:
-            catching = [handler for handler in handlers if not handler.type or _names_in(handler.type) & _IMPORT_ERRORS]
-            return _need_if_caught(catching[0]) if catching else Need.ALWAYS
+            catchers = [handler for handler in handlers if not handler.type or _names_in(handler.type) & _IMPORT_ERRORS]
+            return _need_if_caught(catchers[0]) if catchers else Need.ALWAYS
         case ast.With(items) if any(map(_suppresses_import_errors, items)):
             return Need.OPTIONAL
+
     if isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
         return Need.ALWAYS if _calls_directly(parent, child.name) else Need.SOMETIMES
     return Need.SOMETIMES if isinstance(parent, _BRANCHES) else Need.ALWAYS
@@ -186,12 +195,13 @@ def _called_functions(call: ast.Call) -> set[str]:
 
 
 def _need_if_caught(handler: ast.ExceptHandler) -> Need:
-    """Return the need for an import whose failure is caught: a handler may itself end the hook."""
-    ends = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names_in(handler)
-    return Need.SOMETIMES if ends else Need.OPTIONAL
+    """Return the need for an import whose failure is caught. It is optional unless the handler raises or exits."""
+    ends_the_hook = any(isinstance(node, ast.Raise) for node in ast.walk(handler)) or "exit" in _names_in(handler)
+    return Need.SOMETIMES if ends_the_hook else Need.OPTIONAL
 
 
 def _names_in(node: ast.AST) -> set[str]:
+    """Return all variable and attribute names below a node."""
     names = set()
     for descendant in ast.walk(node):
         if isinstance(descendant, ast.Name):

@@ -1,4 +1,4 @@
-"""Find the claims and Secrets without which a hook's pod never starts."""
+"""Find the PersistentVolumeClaims and Secrets that must exist before a hook's pod can start."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,11 +20,17 @@ class Need:
 
 def needs_of(template: Object) -> list[Need]:
     """Return what an Argo template's pod requires, except for names that only a run can fill in."""
-    needs = list(_volume_needs(template))
+    dependencies = list(_volume_dependencies(template))
     for container in containers_of(template):
-        needs += _environment_needs(container)
-    known = (Need(need.kind, need.name, "" if "{{" in need.key else need.key) for need in needs)
-    return [need for need in dict.fromkeys(known) if need.name and "{{" not in need.name]
+        dependencies += _environment_dependencies(container)
+
+    # A name or key with an Argo tag, such as `{{inputs.parameters.node}}`, is known only during a run.
+    static_dependencies = []
+    for dependency in dependencies:
+        if dependency.name and "{{" not in dependency.name:
+            key = "" if "{{" in dependency.key else dependency.key
+            static_dependencies.append(Need(dependency.kind, dependency.name, key))
+    return list(dict.fromkeys(static_dependencies))
 
 
 def containers_of(template: Object) -> Iterator[Object]:
@@ -34,22 +40,26 @@ def containers_of(template: Object) -> Iterator[Object]:
         yield from items(template, *path)
 
 
-def _volume_needs(template: Object) -> Iterator[Need]:
+def _volume_dependencies(template: Object) -> Iterator[Need]:
     for volume in items(template, "volumes"):
         if text(volume, "name") != VOLUME:  # `doctor` checks the hook's kubeconfig under `connection`
             yield Need(CLAIM, text(volume, "persistentVolumeClaim", "claimName"))
             for source in (volume, *items(volume, "projected", "sources")):
-                yield from _secret_needs(mapping(source, "secret"))
+                yield from _secret_dependencies(mapping(source, "secret"))
 
 
-def _environment_needs(container: Object) -> Iterator[Need]:
+def _environment_dependencies(container: Object) -> Iterator[Need]:
     for variable in items(container, "env"):
-        yield from _secret_needs(mapping(variable, "valueFrom", "secretKeyRef"))
+        yield from _secret_dependencies(mapping(variable, "valueFrom", "secretKeyRef"))
     for source in items(container, "envFrom"):
-        yield from _secret_needs(mapping(source, "secretRef"))
+        yield from _secret_dependencies(mapping(source, "secretRef"))
 
 
-def _secret_needs(source: Object) -> Iterator[Need]:
-    if not flag(source, "optional"):
-        name = text(source, "secretName") or text(source, "name")
-        yield from (Need(SECRET, name, text(selection, "key")) for selection in items(source, "items") or [source])
+def _secret_dependencies(source: Object) -> Iterator[Need]:
+    """Yield what a Secret volume, a `secretKeyRef` or a `secretRef` requires, unless it is optional."""
+    if flag(source, "optional"):
+        return
+    name = text(source, "secretName") or text(source, "name")
+    # A volume lists its keys under `items`, whereas a `secretKeyRef` has a single `key` itself.
+    for selection in items(source, "items") or [source]:
+        yield Need(SECRET, name, text(selection, "key"))

@@ -20,12 +20,12 @@ from guards.shared.text import did_you_mean
 VARIABLE = "ROLLOUT_VALUES"
 """The environment variable that passes a hook its input values (machine, pool and so on) as base64-encoded JSON."""
 
-_HEAD = "from __future__ import annotations\n\n\n"
+_PROLOGUE = "from __future__ import annotations\n\n\n"
 """The first lines of a generated hook script.
 
 They disable the evaluation of type annotations, so the script does not need their imports.
 """
-_RUN = """
+_EPILOGUE = """
 
 def _run_hook(hook):
     import base64, json, os
@@ -40,8 +40,9 @@ def _run_hook(hook):
 
 _run_hook({name})
 """
-_REDIRECT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
-_REWRITTEN = re.compile(r"\{\{|\$\$")
+"""The end of a generated script, which calls the user's function and prints its result."""
+_REDIRECT_STDOUT = "    os.dup2(2, 1)  # only the return value is the result; other output goes to the log\n"
+_UNSAFE_SEQUENCE = re.compile(r"\{\{|\$\$")
 """Sequences that would be altered in a script's source.
 
 Argo reads `{{` as a tag, and passes the source in an environment variable, where Kubernetes reduces `$$` to `$`.
@@ -70,13 +71,15 @@ def require_known(parameters: Mapping[str, bool], constants: Collection[str], va
 
     `parameters` maps each parameter name to whether it is required. `constants` holds the keys under `with`.
     """
-    unset = [name for name in parameters if name not in (*values, *constants)]
+    unsupplied_names = [name for name in parameters if name not in (*values, *constants)]
     for key in constants:
         if key not in parameters:
-            hint = did_you_mean(key, unset).rstrip("?")
+            hint = did_you_mean(key, unsupplied_names).rstrip("?")
             raise Unusable(f"it has no parameter {key}{hint}", "correct or remove the key in `with`")
-    for name in unset:
-        hint = did_you_mean(name, (value for value in VALUES if value not in parameters), _TYPO_SIMILARITY).rstrip("?")
+
+    for name in unsupplied_names:
+        undeclared_values = (value for value in VALUES if value not in parameters)
+        hint = did_you_mean(name, undeclared_values, _TYPO_SIMILARITY).rstrip("?")
         if parameters[name]:
             raise Unusable(
                 f"its parameter {name} is not a value of the run, is not in `with`, and has no default{hint}",
@@ -97,20 +100,23 @@ def program(function: Callable[..., Any], constants: Mapping[str, str], values: 
     """
     function = inspect.unwrap(function)
     text, node = _read_definition(function)
-    if outside := sorted(_outside_names(function, compile(_HEAD + text, "<hook>", "exec")) - {node.name}):
+    code = compile(_PROLOGUE + text, "<hook>", "exec")
+    external_names = sorted(_find_external_names(function, code) - {node.name})
+    if external_names:
         raise Unusable(
-            f"it uses {', '.join(outside)} from outside the function, but only the function is exported",
+            f"it uses {', '.join(external_names)} from outside the function, but only the function is exported",
             "move the imports and definitions into the function, or pass constants in `with`. "
             "A module that the step image lacks also needs @script(image=...)",
         )
-    lines = "".join(f"\n        {argument}," for argument in _arguments(function, constants, values))
-    epilogue = _RUN.format(
+
+    lines = "".join(f"\n        {argument}," for argument in _format_arguments(function, constants, values))
+    epilogue = _EPILOGUE.format(
         variable=VARIABLE,
-        redirect=_REDIRECT if return_values(node) else "",
+        redirect=_REDIRECT_STDOUT if return_values(node) else "",
         arguments=lines and f"{lines}\n    ",
         name=node.name,
     )
-    return _escape_source(_HEAD + text + epilogue)
+    return _escape_source(_PROLOGUE + text + epilogue)
 
 
 def accepts(function: Callable[..., Any], name: str) -> bool:
@@ -138,48 +144,61 @@ def _read_definition(function: Callable[..., Any]) -> tuple[str, ast.FunctionDef
         outer = ast.parse("".join(wrapper + lines)).body[0]
     except (OSError, TypeError, SyntaxError) as error:
         raise Unusable(f"its source cannot be read ({error})", "define it with `def` in a file") from error
+
     node = outer.body[0] if isinstance(outer, ast.If) else outer
     if not isinstance(node, ast.FunctionDef) or inspect.isgeneratorfunction(function):
         raise Unusable("it is a lambda, a coroutine or a generator", "use an ordinary function")
     if len(node.decorator_list) > 1:
         raise Unusable("it has a decorator besides @script, which would not be exported", "remove that decorator")
+
     text = "".join((wrapper + lines)[node.lineno - 1 :]).rstrip() + "\n"
     if not wrapper:
         return text, node
+
+    # Removing the indentation can change a multi-line string. In that case, the function stays inside the block.
     node.decorator_list = []
-    dedented = textwrap.dedent(text)  # may change a multi-line string
-    return (dedented if _parses_to(dedented, ast.dump(ast.Module([node], []))) else wrapper[0] + text), node
+    original_tree = ast.dump(ast.Module([node], []))
+    dedented = textwrap.dedent(text)
+    if _parses_to(dedented, original_tree):
+        return dedented, node
+    return wrapper[0] + text, node
 
 
-def _outside_names(function: Callable[..., Any], code: CodeType) -> set[str]:
+def _find_external_names(function: Callable[..., Any], code: CodeType) -> set[str]:
     """Return the names that the compiled code takes from the function's module or from an enclosing function."""
     outer_names = {*function.__globals__, *function.__code__.co_freevars} - {"__name__"}
     instructions = list(dis.get_instructions(code))
     used = {instruction.argval for instruction in instructions if instruction.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
     used -= {instruction.argval for instruction in instructions if instruction.opname == "STORE_NAME"}
-    nested = (_outside_names(function, constant) for constant in code.co_consts if isinstance(constant, CodeType))
+    nested = (_find_external_names(function, constant) for constant in code.co_consts if isinstance(constant, CodeType))
     return (used & outer_names).union(*nested)
 
 
-def _arguments(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> Iterator[str]:
+def _format_arguments(
+    function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
+) -> Iterator[str]:
     """Yield the source text of each keyword argument with which the program calls the function. Raises Unusable."""
     parameters = inspect.signature(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
             raise Unusable(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
         gets_a_value = name in (*values, *constants) or parameter.kind is parameter.VAR_KEYWORD
-        if gets_a_value and not _is_text(parameter.annotation, function.__globals__):
-            seen = inspect.formatannotation(parameter.annotation)
+        if gets_a_value and not _is_string_annotation(parameter.annotation, function.__globals__):
+            type_name = inspect.formatannotation(parameter.annotation)
             raise Unusable(
-                f'its parameter {name} is annotated as {seen}, but it receives text, and even "false" or "0" is true',
+                f"its parameter {name} is annotated as {type_name}, but it receives text, "
+                'and even "false" or "0" is true',
                 "annotate it as str, and convert it inside the function",
             )
+
     yield from (f'{name}=values["{name}"]' for name in VALUES if accepts(function, name))
     if DRY_RUN in values:  # only a drill passes this value
         yield f'{DRY_RUN}=values.get("{DRY_RUN}", "")'
     for name, text in constants.items():
-        if accepts(function, name):
-            yield f"{name}={text!a}" if name in parameters else f"**{{{name!a}: {text!a}}}"
+        if name in parameters:
+            yield f"{name}={text!a}"
+        elif accepts(function, name):  # through `**kwargs`; a key such as `max-wait` is not a valid keyword
+            yield f"**{{{name!a}: {text!a}}}"
 
 
 def resolve_annotation(annotation: Any, names: dict[str, Any]) -> Any:
@@ -190,13 +209,13 @@ def resolve_annotation(annotation: Any, names: dict[str, Any]) -> Any:
     return annotation
 
 
-def _is_text(annotation: Any, names: dict[str, Any]) -> bool:
+def _is_string_annotation(annotation: Any, names: dict[str, Any]) -> bool:
     """Return whether a type annotation is absent, `str`, an optional `str`, `Any` or `object`."""
     annotation = resolve_annotation(annotation, names)
     if get_origin(annotation) is Annotated:
-        return _is_text(get_args(annotation)[0], names)
+        return _is_string_annotation(get_args(annotation)[0], names)
     if get_origin(annotation) in (Union, UnionType):
-        return all(member is NoneType or _is_text(member, names) for member in get_args(annotation))
+        return all(member is NoneType or _is_string_annotation(member, names) for member in get_args(annotation))
     return annotation in (inspect.Parameter.empty, str, Any, object)
 
 
@@ -218,7 +237,7 @@ def _escape_source(source: str) -> str:
     unchanged is used.
     """
     tree = ast.dump(ast.parse(source))
-    while match := _REWRITTEN.search(source):
+    while match := _UNSAFE_SEQUENCE.search(source):
         before = source[: match.start()]
         after = source[match.end() :]
         candidates = (before + spelling + after for spelling in _spellings(match[0][0]))
@@ -242,6 +261,7 @@ def _spellings(char: str) -> Iterator[str]:
 
 
 def _parses_to(source: str, tree: str) -> bool:
+    """Return whether the source is valid Python whose `ast.dump` equals `tree`."""
     with suppress(SyntaxError):
         return ast.dump(ast.parse(source)) == tree
     return False

@@ -1,4 +1,9 @@
-"""Find the `{{…}}` tags in a hook that Argo cannot resolve, or that it resolves in what was meant as text."""
+"""Find mistakes in the `{{...}}` tags of a hook's template.
+
+Argo replaces a tag such as `{{inputs.parameters.machine}}` with a value. If the template does not declare that
+input, Argo rejects the whole WorkflowTemplate, and no cluster can start a run. Argo also replaces tags in the
+hook's `with` constants, which their author may have meant as plain text.
+"""
 
 import json
 import re
@@ -12,15 +17,16 @@ from workflows.manifests.metadata import Manifest
 from workflows.site.hooks import Hook
 
 _TAG = re.compile(r"\{\{ *(.*?) *\}\}")
-_INPUT = re.compile(r"inputs\.parameters\.([\w-]+)")
-_EXPANDED = re.compile(r"\{\{.*?\}\}|\$\(\w+\)|\$\$", re.DOTALL)
+_INPUT_REFERENCE = re.compile(r"inputs\.parameters\.([\w-]+)")
+_SUBSTITUTION = re.compile(r"\{\{.*?\}\}|\$\(\w+\)|\$\$", re.DOTALL)
+"""Matches the text that Argo (`{{...}}`) or Kubernetes (`$(NAME)` and `$$`) may replace."""
 
 
 def require_declared(hook: Hook, template: Manifest) -> None:
-    """Raise Unusable if a tag names an input that is not there. Argo would reject every run of every cluster."""
-    declared = _declared_inputs(template)
+    """Raise Unusable if a tag refers to an input that is not declared."""
+    input_names = _declared_inputs(template)
     for name in _referenced_inputs(json.dumps(template)):
-        if name in declared:
+        if name in input_names:
             continue
         if name in hook.values:
             advice = f'add Parameter(name="{name}") to its `inputs`'
@@ -28,23 +34,28 @@ def require_declared(hook: Hook, template: Manifest) -> None:
             advice = f"add {name} to `with`, or use one of {', '.join(hook.values)}"
         else:
             advice = f"correct the name, or add {name} to its `inputs` and to `with`"
-        hint = "" if name in hook.values else did_you_mean(name, [*declared, *hook.values]).rstrip("?")
+        hint = "" if name in hook.values else did_you_mean(name, [*input_names, *hook.values]).rstrip("?")
         raise Unusable(f"it uses {{{{inputs.parameters.{name}}}}}, but has no input {name}{hint}", advice)
-    for key, text in _arguments(hook, template):
-        if name := next((used for used in _referenced_inputs(text) if used != CALL), ""):
+
+    # The calling step passes the `with` constants, and `call` is the only input that exists there.
+    for key, text in _constants_passed_as_inputs(hook, template):
+        for name in _referenced_inputs(text):
+            if name == CALL:
+                continue
             cause = f"`with.{key}` uses {{{{inputs.parameters.{name}}}}}, but `with` cannot refer to an input"
             raise Unusable(cause, "use that tag in the hook's own command or template instead")
 
 
 def tag_warnings(hook: Hook, template: Manifest) -> Iterator[str]:
     """Yield a warning for each tag that Argo accepts, but that may not do what its author meant."""
-    for key, text in _arguments(hook, template):
-        if match := _EXPANDED.search(text):
+    for key, text in _constants_passed_as_inputs(hook, template):
+        if match := _SUBSTITUTION.search(text):
             expander = "Argo" if match[0].startswith("{") else "Kubernetes"
             yield (
                 f"`with.{key}` is not passed as constant text, because {expander} may replace {match[0]}. "
                 "Next: unless you want that, remove it, or use a @script function, which gets the exact text"
             )
+
     for tag in _TAG.findall(json.dumps(template)):
         if not tag.startswith("=") or "??" in tag:
             continue  # it is no expression, or it has a fallback
@@ -58,12 +69,12 @@ def _declared_inputs(template: Manifest) -> list[str]:
     return [parameter["name"] for parameter in items(template, "inputs", "parameters")]
 
 
-def _arguments(hook: Hook, template: Manifest) -> list[tuple[str, str]]:
-    """Return the entries of `with` that pass through Argo. A function gets the others in its program."""
+def _constants_passed_as_inputs(hook: Hook, template: Manifest) -> list[tuple[str, str]]:
+    """Return the entries of `with` that Argo passes as inputs. The rest are written into a function's script."""
     return [(key, text) for key, text in hook.with_.items() if key in _declared_inputs(template)]
 
 
 def _referenced_inputs(text: str) -> list[str]:
     """Return the NAME of each `{{inputs.parameters.NAME}}` in a text."""
-    matches = map(_INPUT.fullmatch, _TAG.findall(text))
+    matches = map(_INPUT_REFERENCE.fullmatch, _TAG.findall(text))
     return [match[1] for match in matches if match]

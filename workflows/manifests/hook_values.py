@@ -1,4 +1,8 @@
-"""Which values a hook gets in each phase, and a sample of each."""
+"""The input values that a run gives to a hook in each phase, with a sample of each.
+
+Not every value exists in every phase. For example, `successor` is known only after the machine has been replaced,
+so a `beforeMachine` hook always gets it as an empty string.
+"""
 
 from guards.shared.hooks import VALUES, Phase
 
@@ -22,9 +26,10 @@ SAMPLES = {
 
 
 def is_always_empty(name: str, phase: Phase) -> bool:
+    """Return whether `name` is a hook value that a run never sets in this phase."""
     return name in VALUES and name not in SAMPLES[phase]
 
 
 def phases_with(name: str) -> str:
-    """Return the phases that have a value, for a message."""
+    """Return the phases in which a value is set, as text such as "beforeMachine or afterMachine"."""
     return " or ".join(phase for phase in Phase if name in SAMPLES[phase])

@@ -19,8 +19,9 @@ T = TypeVar("T")
 
 
 def isolated(build: Callable[P, T]) -> Callable[P, T]:
-    """Wrap `build` so that the Hera objects it creates are not added to a `with Workflow(...)`, `with Steps(...)` or
-    `with DAG(...)` block of the caller.
+    """Decorate a function so that its Hera objects are not added to a `with Workflow(...)` block of the caller.
+
+    The same holds for the caller's `with Steps(...)` and `with DAG(...)` blocks.
     """
 
     @wraps(build)
@@ -41,7 +42,7 @@ def display_name(title: str) -> dict[str, str]:
 @dataclass(kw_only=True)
 class Script(hera.Script):
     title: str | None = ""
-    """The display name of its nodes. Empty for the template's name, and None for that of the calling step."""
+    """The display name in the Argo UI. If empty, the template's name is shown; if None, the calling step's name."""
 
 
 class Step(hera.Step): ...
@@ -65,6 +66,8 @@ class Suspend(hera.Suspend): ...
 
 
 class Workflow(hera.Workflow):
+    """A Workflow that takes neither its API version, its ServiceAccount nor its client from `global_config`."""
+
     def __post_init__(self) -> None:
         account = self.service_account_name
         self.api_version = "argoproj.io/v1alpha1"

@@ -1,4 +1,8 @@
-"""Order the keys and templates of a Hera object's manifest for human readers."""
+"""Order the keys and templates of a manifest, so that the exported YAML is easy to review.
+
+Hera writes keys in alphabetical order, which puts a template's `name` somewhere in its middle, and it lists templates
+in the order in which they were constructed. Neither order matters to Argo.
+"""
 
 from collections.abc import Iterable, Iterator
 from itertools import chain
@@ -6,65 +10,86 @@ from typing import Any
 
 from workflows.manifests.metadata import Manifest
 
+# The keys that come first in a WorkflowTemplate's spec, in one of its templates, and in any other mapping.
 _SPEC_KEYS = ("entrypoint", "onExit", "hooks", "synchronization", "arguments")
 _TEMPLATE_KEYS = ("name", "annotations", "inputs", "steps", "dag", "suspend", "script", "container", "outputs")
+_NAME_KEYS = ("name", "template", "when")
 
 
-def in_reading_order(template: Manifest) -> Manifest:
-    """Return the WorkflowTemplate with the entrypoint first, and its templates last and in the order of a run."""
-    spec = _with_keys_first(_SPEC_KEYS, names_first(template["spec"]))
-    templates = [_with_keys_first(_TEMPLATE_KEYS, inner) for inner in spec.pop("templates")]
-    hooks = [hook["template"] for event, hook in spec.get("hooks", {}).items() if event != "exit"]
-    roots = [spec["entrypoint"], *hooks, spec.get("onExit", "")]
-    order = list(_in_call_order(roots, {inner["name"]: inner for inner in templates}))
-    templates.sort(key=lambda inner: order.index(inner["name"]) if inner["name"] in order else len(order))
-    return {**names_first(template), "spec": {**spec, "templates": templates}}
+def in_reading_order(workflow_template: Manifest) -> Manifest:
+    """Return a copy whose spec starts with the entrypoint and ends with the templates, in the order of a run."""
+    spec = _with_keys_first(_SPEC_KEYS, names_first(workflow_template["spec"]))
+    templates = [_with_keys_first(_TEMPLATE_KEYS, template) for template in spec.pop("templates")]
+    spec["templates"] = _sort_by_first_call(templates, _root_template_names(spec))
+    return {**names_first(workflow_template), "spec": spec}
 
 
-def in_order_of(model: Any, part: Any) -> Any:
-    """Return a changed manifest with its keys in the order of `model`, so that a diff shows only the change."""
-    if isinstance(part, dict) and isinstance(model, dict):
-        return {key: in_order_of(model.get(key), part[key]) for key in {**model, **part} if key in part}
-    if isinstance(part, list) and isinstance(model, list):
-        return [in_order_of(_counterpart(item, model), item) for item in part]
-    return names_first(part)
+def _root_template_names(spec: Manifest) -> list[str]:
+    """Return the templates that Argo itself starts: the entrypoint, the lifecycle hooks and the exit handler."""
+    lifecycle_hooks = [hook["template"] for event, hook in spec.get("hooks", {}).items() if event != "exit"]
+    return [spec["entrypoint"], *lifecycle_hooks, spec.get("onExit", "")]
 
 
-def _counterpart(item: Any, model: list[Any]) -> Any:
-    """Return the item of `model` that is equal, or else has the same name. None if the item is new."""
-    if item in model:
-        return model[model.index(item)]
+def _sort_by_first_call(templates: list[Manifest], root_names: list[str]) -> list[Manifest]:
+    """Return the templates in the order in which they are first called. Those that are never called come last."""
+    unvisited = {template["name"]: template for template in templates}
+    positions = {name: position for position, name in enumerate(_walk_calls(root_names, unvisited))}
+    return sorted(templates, key=lambda template: positions.get(template["name"], len(positions)))
+
+
+def in_order_of(original: Any, edited: Any) -> Any:
+    """Return a copy of `edited` whose keys are in the same order as in `original`, followed by any new keys.
+
+    The user's `customize` function edits a manifest through Hera, which sorts its keys again. Restoring their order
+    makes a diff of the exported file show only what the user has changed.
+    """
+    if isinstance(edited, dict) and isinstance(original, dict):
+        keys = [key for key in original | edited if key in edited]
+        return {key: in_order_of(original.get(key), edited[key]) for key in keys}
+    if isinstance(edited, list) and isinstance(original, list):
+        return [in_order_of(_find_original_item(item, original), item) for item in edited]
+    return names_first(edited)
+
+
+def _find_original_item(item: Any, original_items: list[Any]) -> Any:
+    """Return the item of `original_items` that is equal, or else has the same name. None if the item is new."""
+    if item in original_items:
+        return original_items[original_items.index(item)]
+
     name = item.get("name") if isinstance(item, dict) else None
-    for candidate in model:
+    for candidate in original_items:
         if name and isinstance(candidate, dict) and candidate.get("name") == name:
             return candidate
     return None
 
 
-def _in_call_order(names: Iterable[str], unvisited: dict[str, Manifest]) -> Iterator[str]:
+def _walk_calls(names: Iterable[str], unvisited: dict[str, Manifest]) -> Iterator[str]:
     """Yield these template names and all that they call, depth first. Each is removed from `unvisited`."""
     for name in names:
         if template := unvisited.pop(name, None):
             yield name
-            yield from _in_call_order(_callees(template), unvisited)
+            yield from _walk_calls(_called_template_names(template), unvisited)
 
 
-def _callees(template: Manifest) -> Iterator[str]:
+def _called_template_names(template: Manifest) -> Iterator[str]:
     """Yield the names of the templates that a template's steps, tasks and their lifecycle hooks call."""
-    for step in chain(*template.get("steps", []), template.get("dag", {}).get("tasks", [])):
+    steps = chain.from_iterable(template.get("steps", []))
+    tasks = template.get("dag", {}).get("tasks", [])
+    for step in chain(steps, tasks):
         yield step.get("template", "")
         for hook in step.get("hooks", {}).values():
             yield hook.get("template", "")
 
 
-def names_first(part: Any) -> Any:
+def names_first(value: Any) -> Any:
     """Return a copy in which `name`, `template` and `when` are the first keys of every mapping."""
-    if isinstance(part, list):
-        return [names_first(item) for item in part]
-    if isinstance(part, dict):
-        return _with_keys_first(("name", "template", "when"), {key: names_first(value) for key, value in part.items()})
-    return part
+    if isinstance(value, list):
+        return [names_first(item) for item in value]
+    if isinstance(value, dict):
+        children = {key: names_first(child) for key, child in value.items()}
+        return _with_keys_first(_NAME_KEYS, children)
+    return value
 
 
-def _with_keys_first(keys: Iterable[str], part: Manifest) -> Manifest:
-    return {key: part[key] for key in keys if key in part} | part
+def _with_keys_first(keys: Iterable[str], mapping: Manifest) -> Manifest:
+    return {key: mapping[key] for key in keys if key in mapping} | mapping

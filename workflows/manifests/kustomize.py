@@ -19,7 +19,7 @@ SECRET_GENERATOR = "capi-rollout-secret-generator.yaml"  # noqa: S105 - a file n
 FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """The kustomization file names that kustomize accepts. It rejects a folder that has more than one."""
 
-_PIN = re.compile(r"""(newTag|digest): *("[^"]*"|'[^']*'|[^\s#,}]+)""")
+_VERSION_FIELD = re.compile(r"""(newTag|digest): *("[^"]*"|'[^']*'|[^\s#,}]+)""")
 
 TRANSFORMERS: Manifest = {
     "images": [{"group": "argoproj.io", "kind": "WorkflowTemplate", "path": "spec/templates[]/script/image"}]
@@ -28,24 +28,26 @@ TRANSFORMERS: Manifest = {
 
 
 def transformers(site: Site) -> Manifest:
-    """Return the kustomize configuration that lets `images:` rewrite the WorkflowTemplate's images, including the
-    talosctl sidecar and the storage steps if they are configured. Kustomize finds init containers by itself.
+    """Return the kustomize configuration that lets `images:` rewrite the WorkflowTemplate's images.
+
+    It covers the talosctl sidecar and the storage steps if they are configured. Kustomize finds init containers by
+    itself.
     """
-    keys = []
+    container_keys = []
     if talosctl.image(site):
-        keys.append("sidecars[]")
+        container_keys.append("sidecars[]")
     if any(entries_of(site, cluster) for cluster in site.clusters):
-        keys.append("container")
-    more = (TRANSFORMERS["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in keys)
-    return {"images": [*TRANSFORMERS["images"], *more]}
+        container_keys.append("container")
+    extra_paths = (TRANSFORMERS["images"][0] | {"path": f"spec/templates[]/{key}/image"} for key in container_keys)
+    return {"images": [*TRANSFORMERS["images"], *extra_paths]}
 
 
-def kustomization(*resources: str, **more: object) -> Manifest:
+def kustomization(*resources: str, **extra_fields: object) -> Manifest:
     return {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",
         "resources": list(resources),
-        **more,
+        **extra_fields,
     }
 
 
@@ -104,20 +106,25 @@ def with_pin(text: str, image: Image) -> str:
     """Return the kustomization's text with this image pinned. Everything else, including comments, is preserved."""
     lines = text.splitlines(keepends=True)
     for entry in next(documents(text, "")).items("images"):
-        pins = [entry.at(key) for key in ("newTag", "digest")] if entry.text("name") == image.name else []
-        for number, pin in enumerate(node for node in pins if node):
-            new = f'newTag: "{image.pin}"' if number == 0 else ""
-            lines[pin.place.line - 1] = _PIN.sub(new, lines[pin.place.line - 1], count=1)
+        if entry.text("name") != image.name:
+            continue
+        # The first of these keys gets the tag and the digest. If the entry has both keys, the second is removed.
+        replacement = f'newTag: "{image.pin}"'
+        for key in ("newTag", "digest"):
+            if node := entry.at(key):
+                index = node.place.line - 1
+                lines[index] = _VERSION_FIELD.sub(replacement, lines[index], count=1)
+                replacement = ""
     return "".join(lines)
 
 
-def missing_entries(wanted: Manifest, actual: Manifest) -> Manifest:
-    """Compare two kustomizations, and return the list entries that are in `wanted` but not in `actual`.
+def missing_entries(required: Manifest, actual: Manifest) -> Manifest:
+    """Compare two kustomizations, and return the list entries that are in `required` but not in `actual`.
 
     The entries are grouped by key, as in `{"resources": ["a.yaml"]}`. Empty if nothing is missing.
     """
-    present = _lists(actual)
-    missing = {key: _difference(entries, present.get(key, [])) for key, entries in _lists(wanted).items()}
+    present = _list_fields(actual)
+    missing = {key: _subtract_entries(entries, present.get(key, [])) for key, entries in _list_fields(required).items()}
     return _without_empty(missing)
 
 
@@ -127,20 +134,25 @@ def dangling_entries(actual: Manifest, files: Collection[str]) -> Manifest:
     Kustomize would fail on them.
     """
 
-    def absent(entry: Any) -> bool:
-        name = _identity(entry) if isinstance(entry, str) else None
-        return name is not None and name.endswith((".yaml", ".yml")) and "/" not in name and name not in files
+    def is_missing_file(entry: Any) -> bool:
+        if not isinstance(entry, str):
+            return False
+        name = _entry_name(entry)
+        is_local_yaml = name.endswith((".yaml", ".yml")) and "/" not in name
+        return bool(is_local_yaml) and name not in files
 
-    return _without_empty({key: list(filter(absent, entries)) for key, entries in _lists(actual).items()})
+    return _without_empty(
+        {key: list(filter(is_missing_file, entries)) for key, entries in _list_fields(actual).items()}
+    )
 
 
 def pins(actual: Manifest, name: str) -> list[Manifest]:
     """Return the entries under the kustomization's `images:` that have this image name."""
-    images = _lists(actual).get("images", [])
+    images = _list_fields(actual).get("images", [])
     return [image for image in images if isinstance(image, dict) and image.get("name") == name]
 
 
-def _lists(content: Manifest) -> dict[str, list[Any]]:
+def _list_fields(content: Manifest) -> dict[str, list[Any]]:
     return {key: value for key, value in content.items() if isinstance(value, list)}
 
 
@@ -148,15 +160,13 @@ def _without_empty(lists: Manifest) -> Manifest:
     return {key: entries for key, entries in lists.items() if entries}
 
 
-def _difference(wanted: list[Any], actual: list[Any]) -> list[Any]:
-    present = [_identity(entry) for entry in actual]
-    return [entry for entry in wanted if _identity(entry) not in present]
+def _subtract_entries(required: list[Any], actual: list[Any]) -> list[Any]:
+    present = [_entry_name(entry) for entry in actual]
+    return [entry for entry in required if _entry_name(entry) not in present]
 
 
-def _identity(entry: Any) -> Any:
-    """Return the identity of a kustomization entry: its file name, its image name without the tag,
-    or its patch's path.
-    """
+def _entry_name(entry: Any) -> Any:
+    """Return what identifies a kustomization entry: its file name, its image name or its patch's path."""
     if isinstance(entry, dict):
         entry = entry.get("name") or entry.get("path")
     return entry.removeprefix("./") if isinstance(entry, str) else None

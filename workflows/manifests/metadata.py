@@ -17,6 +17,7 @@ DRILLER = "capi-rollout-drill"
 SENSOR = "capi-rollout-sensor"
 EVENT_SOURCE = "capi-rollout-event-source"
 BACKSTOP = "capi-rollout-backstop"
+"""The name of the backstop's ServiceAccount, WorkflowTemplate and CronWorkflow."""
 
 SYNC_WAVE = "argocd.argoproj.io/sync-wave"
 PART_OF = {"app.kubernetes.io/part-of": "capi-rollout"}
@@ -26,9 +27,10 @@ def manifest(api_version: str, kind: str, metadata: Manifest, **body: Any) -> Ma
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **body}
 
 
-def metadata(name: str, namespace: str, **more: Any) -> Manifest:
+def metadata(name: str, namespace: str, **extra_fields: Any) -> Manifest:
     """Return the metadata of a generated object, with the `part-of` label.
 
     Pass an empty `namespace` for a cluster-scoped object.
     """
-    return {"name": name, **({"namespace": namespace} if namespace else {}), "labels": dict(PART_OF), **more}
+    namespace_field = {"namespace": namespace} if namespace else {}
+    return {"name": name, **namespace_field, "labels": dict(PART_OF), **extra_fields}

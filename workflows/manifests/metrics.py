@@ -17,7 +17,7 @@ SECONDS = f"{PREFIX}_seconds_total"
 ACTS = f"{PREFIX}_acts_total"
 DOWN = f"{PREFIX}_down"
 
-_CLUSTER = [
+_CLUSTER_LABELS = [
     Label(key="cluster", value="{{workflow.parameters.clusterName}}"),
     Label(key="cluster_namespace", value="{{workflow.parameters.clusterNamespace}}"),
 ]
@@ -27,7 +27,7 @@ _CLUSTER = [
 """
 
 
-def _figure(name: str) -> str:
+def _output_tag(name: str) -> str:
     return f"{{{{outputs.parameters.{name}}}}}"
 
 
@@ -35,23 +35,25 @@ METRICS = [
     Counter(
         name=RUNS,
         help="Runs that have ended, by exit code.",
-        labels=[*_CLUSTER, Label(key="exit_code", value="{{exitCode}}")],
+        labels=[*_CLUSTER_LABELS, Label(key="exit_code", value="{{exitCode}}")],
         value="1",
     ),
-    Counter(name=MACHINES, help="Machines that were replaced.", labels=_CLUSTER, value=_figure("replaced")),
+    Counter(name=MACHINES, help="Machines that were replaced.", labels=_CLUSTER_LABELS, value=_output_tag("replaced")),
     Counter(
         name=SECONDS,
         help="Duration of the runs in which machines were replaced.",
-        labels=_CLUSTER,
+        labels=_CLUSTER_LABELS,
         value="{{workflow.duration}}",
-        when=f"{_figure('replaced')} > 0",
+        when=f"{_output_tag('replaced')} > 0",
     ),
-    Counter(name=ACTS, help="Reboots and deletes of stuck machines.", labels=_CLUSTER, value=_figure("acts")),
+    Counter(
+        name=ACTS, help="Reboots and deletes of stuck machines.", labels=_CLUSTER_LABELS, value=_output_tag("acts")
+    ),
     Gauge(
         name=DOWN,
         help="The most machines of one budget that were down at once in the last run.",
-        labels=_CLUSTER,
-        value=_figure("down"),
+        labels=_CLUSTER_LABELS,
+        value=_output_tag("down"),
         realtime=False,
     ),
 ]

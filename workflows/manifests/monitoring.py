@@ -6,6 +6,7 @@ and Machines). kube-state-metrics reports Machines only if it is configured for 
 
 import json
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.parameters import Scope
@@ -41,14 +42,17 @@ It does not count the dry-run requests that test the admission gate. It cannot b
 
 def build(site: Site) -> Iterator[Manifest]:
     """Yield the PrometheusRules with the alerts, and then the ConfigMap with the dashboard."""
-    unless_queued = _unless_queued(site)
+    unless_queued = _queue_full_clause(site)
     alerts = list(_general_alerts())
     if site.enforced:
         alerts.append(_attention_alert())
     alerts += [_held_alert(site, cluster, unless_queued) for cluster in site.enforced]
-    for name, rules in numbered(OBJECT, packed(((alert, alert) for alert in alerts), ANNOTATION)):
+
+    alert_batches = packed(((alert, alert) for alert in alerts), ANNOTATION)
+    for name, rules in numbered(OBJECT, alert_batches):
         spec = {"groups": [{"name": NAME, "rules": rules}]}
         yield manifest("monitoring.coreos.com/v1", "PrometheusRule", metadata(name, site.argo.namespace), spec=spec)
+
     dashboard = {f"{NAME}.json": json.dumps(_dashboard(), indent=1) + "\n"}
     yield manifest("v1", "ConfigMap", _metadata(site, grafana_dashboard="1"), data=dashboard)
 
@@ -59,47 +63,61 @@ def _metadata(site: Site, **labels: str) -> Manifest:
 
 
 def _general_alerts() -> Iterator[Manifest]:
-    watched = f'label_replace({LEASE_AGE} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
+    active_runs = f'label_replace({LEASE_AGE} < 300, "cluster_name", "$1", "lease", "{lease_name("(.+)")}")'
     yield _alert(
         "CapiRolloutUnwatched",
-        f"count by (namespace, cluster_name) ({IN_TRANSITION})\nunless on (namespace, cluster_name)\n{watched}",
-        "10m",
-        "Machines of {{ $labels.namespace }}/{{ $labels.cluster_name }} are being replaced and nobody watches",
-        "capi-rollout submit --cluster {{ $labels.cluster_name }} --watch",
+        expression=(
+            f"count by (namespace, cluster_name) ({IN_TRANSITION})\nunless on (namespace, cluster_name)\n{active_runs}"
+        ),
+        pending_for="10m",
+        summary=(
+            "Machines of {{ $labels.namespace }}/{{ $labels.cluster_name }} are being replaced and nobody watches"
+        ),
+        next_command="capi-rollout submit --cluster {{ $labels.cluster_name }} --watch",
     )
     yield _alert(
         "CapiMachineStuck",
-        IN_TRANSITION,
-        "1h",
-        "Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
-        "capi-rollout explain --cluster {{ $labels.cluster_name }}",
+        expression=IN_TRANSITION,
+        pending_for="1h",
+        summary="Machine {{ $labels.namespace }}/{{ $labels.name }} has been {{ $labels.phase }} for an hour",
+        next_command="capi-rollout explain --cluster {{ $labels.cluster_name }}",
     )
     # This alert fires whether or not the gate holds a rollout. A renewal can also be stuck behind a paused controller
     # or a queued run, and the metrics would show no hold then.
     yield _alert(
         "CapiCertificatesExpiring",
-        f"min by (namespace, cluster_name) ({EXPIRY} > 0) < time() + {int(CERTIFICATE_NOTICE.total_seconds())}",
-        "10m",
-        "Certificates of {{ $labels.namespace }}/{{ $labels.cluster_name }} expire at {{ $value | humanizeTimestamp }}",
-        "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
+        expression=(
+            f"min by (namespace, cluster_name) ({EXPIRY} > 0) < time() + {int(CERTIFICATE_NOTICE.total_seconds())}"
+        ),
+        pending_for="10m",
+        summary=(
+            "Certificates of {{ $labels.namespace }}/{{ $labels.cluster_name }} "
+            "expire at {{ $value | humanizeTimestamp }}"
+        ),
+        next_command=(
+            "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}"
+        ),
     )
     yield _alert(
         "CapiRolloutFailed",
-        _failed_within_the_hour(),
-        "0m",
-        "A run of {{ $labels.cluster_namespace }}/{{ $labels.cluster }} ended with exit code {{ $labels.exit_code }}",
-        "capi-rollout runs --cluster {{ $labels.cluster }}",
+        expression=_recent_failures_query(),
+        pending_for="0m",
+        summary=(
+            "A run of {{ $labels.cluster_namespace }}/{{ $labels.cluster }} "
+            "ended with exit code {{ $labels.exit_code }}"
+        ),
+        next_command="capi-rollout runs --cluster {{ $labels.cluster }}",
     )
     yield _alert(
         "CapiRolloutMetricsMissing",
-        f'count(up) unless count({{__name__=~"{ARGO}.+"}})',
-        "30m",
-        "Prometheus does not scrape Argo's workflow-controller, so CapiRolloutFailed cannot fire",
-        "add a ServiceMonitor or PodMonitor for its metrics port, which uses TLS by default",
+        expression=f'count(up) unless count({{__name__=~"{ARGO}.+"}})',
+        pending_for="30m",
+        summary="Prometheus does not scrape Argo's workflow-controller, so CapiRolloutFailed cannot fire",
+        next_command="add a ServiceMonitor or PodMonitor for its metrics port, which uses TLS by default",
     )
 
 
-def _failed_within_the_hour() -> str:
+def _recent_failures_query() -> str:
     """Return PromQL for runs that failed in the last hour.
 
     `increase` alone would miss the first failure, because the counter first appears with the value 1. So the query also
@@ -118,15 +136,20 @@ def _failed_within_the_hour() -> str:
 
 
 def _attention_alert() -> Manifest:
-    since = f'kube_lease_renew_time{{lease=~"{attention_lease_name(".+")}"}}'
-    waited = f"time() - {since} > {int(PATIENCE.total_seconds())}"
+    """Return the alert for a run that has waited too long for a failing check or for a person."""
+    waiting_since = f'kube_lease_renew_time{{lease=~"{attention_lease_name(".+")}"}}'
+    is_overdue = f"time() - {waiting_since} > {int(PATIENCE.total_seconds())}"
     return _alert(
         "CapiRolloutNeedsAttention",
-        f'label_replace({waited}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")',
-        "0m",
-        "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person"
-        + _expiry_suffix("$labels.namespace $labels.cluster_name"),
-        "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}",
+        expression=(f'label_replace({is_overdue}, "cluster_name", "$1", "lease", "{attention_lease_name("(.+)")}")'),
+        pending_for="0m",
+        summary=(
+            "A run of {{ $labels.namespace }}/{{ $labels.cluster_name }} waits for a failing check or for a person"
+            + _expiry_suffix("$labels.namespace $labels.cluster_name")
+        ),
+        next_command=(
+            "capi-rollout explain --cluster {{ $labels.cluster_name }} --cluster-namespace {{ $labels.namespace }}"
+        ),
     )
 
 
@@ -138,41 +161,44 @@ def _held_alert(site: Site, cluster: Cluster, unless_queued: str) -> Manifest:
     """
     namespace = cluster.namespace
     name = cluster.name
-    rejected = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
-    renewed = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
+    rejections = f'{REJECTIONS}{{policy_binding="{binding_name(namespace, name)}",enforcement_action="deny"}}'
+    renewal_time = f'kube_lease_renew_time{{namespace="{namespace}",lease="{lease_name(name)}"}}'
     expiry = _expiry_suffix(f'"{namespace}" "{name}"') if site.provider_of(cluster) == KUBEADM.provider else ""
+
     alert = _alert(
         "CapiRolloutHeld",
-        f"sum(increase({rejected}[20m])) > 0\n"
-        f"and sum(increase({FORBIDDEN}[20m])) > 0\n"
-        f"unless on () time() - {renewed} < 300{unless_queued}",
-        "25m",
-        f"A rollout of {namespace}/{name} is held and no run is active{expiry}",
-        submit_command(site.argo.namespace, namespace, name, Scope.ALL),
+        expression=(
+            f"sum(increase({rejections}[20m])) > 0\n"
+            f"and sum(increase({FORBIDDEN}[20m])) > 0\n"
+            f"unless on () time() - {renewal_time} < 300{unless_queued}"
+        ),
+        pending_for="25m",
+        summary=f"A rollout of {namespace}/{name} is held and no run is active{expiry}",
+        next_command=submit_command(site.argo.namespace, namespace, name, Scope.ALL),
     )
     return alert | {"labels": alert["labels"] | {"namespace": namespace, "cluster_name": name}}
 
 
 def _expiry_suffix(cluster: str) -> str:
-    """Return the end of a summary that gives the certificates' date, if the Machines report one.
+    """Return the end of an alert's summary that gives the certificates' date, if the Machines report one.
 
-    `cluster` has the template's two arguments for the namespace and the name.
+    `cluster` is Go template text for a namespace and a name, such as `"default" "homelab"`.
     """
     query = f'printf "min({EXPIRY}{{namespace=%q,cluster_name=%q}} > 0)" {cluster} | query'
     return "{{ with " + query + " }}; its certificates expire at {{ . | first | value | humanizeTimestamp }}{{ end }}"
 
 
-def _unless_queued(site: Site) -> str:
+def _queue_full_clause(site: Site) -> str:
     """Return a PromQL clause that suppresses the CapiRolloutHeld alert while `maxConcurrentClusters` runs are already
     active.
 
     A run that is queued behind them renews no Lease, so it would look inactive.
     """
     limit = site.max_concurrent_clusters
-    polling = f"abs({LEASE_AGE}) < 300"
+    active_leases = f"abs({LEASE_AGE}) < 300"
     if site.suspends:
-        polling += f" unless on (namespace, lease) ({_waiting_leases(site)})"
-    return f"\nunless on () count(count by (namespace, lease) ({polling})) >= {limit}" if limit else ""
+        active_leases += f" unless on (namespace, lease) ({_waiting_leases(site)})"
+    return f"\nunless on () count(count by (namespace, lease) ({active_leases})) >= {limit}" if limit else ""
 
 
 def _waiting_leases(site: Site) -> str:
@@ -193,30 +219,40 @@ def _waiting_leases(site: Site) -> str:
     )
 
 
-def _alert(name: str, expression: str, lasting: str, summary: str, next_command: str) -> Manifest:
+def _alert(name: str, expression: str, pending_for: str, summary: str, next_command: str) -> Manifest:
     return {
         "alert": name,
         "expr": expression,
-        "for": lasting,
+        "for": pending_for,
         "labels": {"severity": "warning"},
         "annotations": {"summary": summary, "description": f"Next: {next_command}"},
     }
 
 
+class _Panel(NamedTuple):
+    title: str
+    query: str
+    legend: str
+    unit: str = ""
+    """A Grafana unit, such as `s`. Empty for a plain number."""
+
+
 PANELS = (
-    (
+    _Panel(
         "Machines that come or go",
-        f"count by (cluster_name, phase) ({IN_TRANSITION})",
-        "{{cluster_name}} {{phase}}",
-        "",
+        query=f"count by (cluster_name, phase) ({IN_TRANSITION})",
+        legend="{{cluster_name}} {{phase}}",
     ),
-    ("Since a run has looked", LEASE_AGE, "{{lease}}", "s"),
-    ("Runs by exit code", f"sum by (cluster, exit_code) ({ARGO}{RUNS})", "{{cluster}} exit {{exit_code}}", ""),
-    ("Time for one machine", f"{ARGO}{SECONDS} / ({ARGO}{MACHINES} > 0)", "{{cluster}}", "s"),
-    ("Most machines down at once", f"{ARGO}{DOWN}", "{{cluster}}", ""),
-    ("Reboots and deletes", f"{ARGO}{ACTS}", "{{cluster}}", ""),
+    _Panel("Since a run has looked", query=LEASE_AGE, legend="{{lease}}", unit="s"),
+    _Panel(
+        "Runs by exit code",
+        query=f"sum by (cluster, exit_code) ({ARGO}{RUNS})",
+        legend="{{cluster}} exit {{exit_code}}",
+    ),
+    _Panel("Time for one machine", query=f"{ARGO}{SECONDS} / ({ARGO}{MACHINES} > 0)", legend="{{cluster}}", unit="s"),
+    _Panel("Most machines down at once", query=f"{ARGO}{DOWN}", legend="{{cluster}}"),
+    _Panel("Reboots and deletes", query=f"{ARGO}{ACTS}", legend="{{cluster}}"),
 )
-"""The dashboard's panels as (title, expression, legend, unit). An empty unit means a plain number."""
 
 
 def _dashboard() -> Manifest:
@@ -227,19 +263,19 @@ def _dashboard() -> Manifest:
         "schemaVersion": 39,
         "time": {"from": "now-24h", "to": "now"},
         "templating": {"list": [source]},
-        "panels": [_panel(number, *panel) for number, panel in enumerate(PANELS)],
+        "panels": [_render_panel(number, panel) for number, panel in enumerate(PANELS)],
     }
 
 
-def _panel(number: int, title: str, expression: str, legend: str, unit: str) -> Manifest:
+def _render_panel(number: int, panel: _Panel) -> Manifest:
     """Return a Grafana time series panel, positioned by `number` in a two-column grid."""
     source = {"type": "prometheus", "uid": "$source"}  # without braces, which Flux would substitute
     return {
         "id": number + 1,
         "type": "timeseries",
-        "title": title,
+        "title": panel.title,
         "datasource": source,
         "gridPos": {"x": 12 * (number % 2), "y": 8 * (number // 2), "w": 12, "h": 8},
-        "fieldConfig": {"defaults": {"unit": unit, "min": 0}, "overrides": []},
-        "targets": [{"refId": "A", "datasource": source, "expr": expression, "legendFormat": legend}],
+        "fieldConfig": {"defaults": {"unit": panel.unit, "min": 0}, "overrides": []},
+        "targets": [{"refId": "A", "datasource": source, "expr": panel.query, "legendFormat": panel.legend}],
     }

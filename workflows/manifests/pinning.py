@@ -23,25 +23,25 @@ It disables Argo's pod garbage collection, because `podGC.strategy` has no value
 """
 
 
-def pinned(template: Manifest, kept: timedelta) -> Manifest:
-    """Return the WorkflowTemplate with explicit values for the fields that Argo's `workflowDefaults` would otherwise
-    set.
+def pinned(template: Manifest, retention: timedelta) -> Manifest:
+    """Return the WorkflowTemplate with explicit values for the fields that `workflowDefaults` could set.
 
-    `kept` is how long a finished Workflow and its pods are retained.
+    `retention` is how long a finished Workflow and its pods are retained.
     """
     spec = template["spec"]
-    seconds = int(kept.total_seconds())
-    pins: Manifest = {
+    seconds = int(retention.total_seconds())
+    explicit_fields: Manifest = {
         "ttlStrategy": {f"secondsAfter{phase}": seconds for phase in ("Completion", "Success", "Failure")},
         "podGC": {"labelSelector": NO_POD},
         "automountServiceAccountToken": True,
         "templates": [pinned_step(step, spec["serviceAccountName"]) for step in spec["templates"]],
     }
-    if hook := spec.get("hooks", {}).get("exit"):
-        pins["onExit"] = hook["template"]  # takes precedence over hooks.exit
+
+    if exit_hook := spec.get("hooks", {}).get("exit"):
+        explicit_fields["onExit"] = exit_hook["template"]  # takes precedence over hooks.exit
     if any(step.get("outputs", {}).get("artifacts") for step in spec["templates"]):
-        pins["artifactGC"] = {"strategy": "Never"}
-    return template | {"spec": spec | pins}
+        explicit_fields["artifactGC"] = {"strategy": "Never"}
+    return template | {"spec": spec | explicit_fields}
 
 
 def pinned_step(step: Manifest, account: str) -> Manifest:
@@ -51,9 +51,11 @@ def pinned_step(step: Manifest, account: str) -> Manifest:
     behaves.
     """
     if "steps" in step:
-        return step | {"failFast": False}  # a lost pod that is retried counts as a failed child
+        # Argo counts a lost pod as a failed child even if it is retried, so `failFast` would end the run.
+        return step | {"failFast": False}
     if "script" not in step:
         return step
+
     # With OnError, a failed attempt's message, and so its exit code, becomes the message of the Workflow.
     retry = step.get("retryStrategy") or {"limit": "0", "retryPolicy": "OnError", "backoff": {"duration": "1s"}}
     return step | {

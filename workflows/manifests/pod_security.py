@@ -3,7 +3,7 @@
 from workflows.manifests.metadata import Manifest
 
 USER = 65532
-"""The user and group of our pods. The images of Argo's executor and of Argo Events name none."""
+"""The user and group ID of our pods. The images of Argo's executor and of Argo Events do not set one."""
 
 
 def pod_context() -> Manifest:

@@ -1,4 +1,8 @@
-"""The RBAC permissions that the precondition probes need."""
+"""The RBAC permissions that the precondition probes need on the management cluster.
+
+A probe verifies one precondition before a machine is removed, such as that the new machine's image exists. Only the
+probes that the config file enables get permissions.
+"""
 
 from collections.abc import Iterator
 
@@ -24,30 +28,34 @@ _LIST = ("list",)
 
 
 def rules(site: Site) -> dict[str, tuple[Rule, ...]]:
-    """Return the RBAC rules that the precondition probes need, keyed by namespace, or by CLUSTER_WIDE for the
-    ClusterRole.
-    """
-    by_namespace: dict[str, dict[Rule, None]] = {}
+    """Return the probes' RBAC rules by namespace. Those for the ClusterRole are under the key CLUSTER_WIDE."""
+    by_namespace: dict[str, dict[Rule, None]] = {}  # each inner dict is an ordered set
     for cluster in site.enforced:
-        if not parse_probes(site.preconditions_of(cluster).probes).keys() - PER_MACHINE.keys():
+        enabled_probes = parse_probes(site.preconditions_of(cluster).probes)
+        if enabled_probes.keys() <= PER_MACHINE.keys():
             continue  # the probes of volumes read only the workload cluster
         for namespace, rule in _cluster_rules(site, cluster):
             by_namespace.setdefault(namespace, {})[rule] = None
-    return {namespace: tuple(needed) for namespace, needed in by_namespace.items()}
+    return {namespace: tuple(namespace_rules) for namespace, namespace_rules in by_namespace.items()}
 
 
 def _cluster_rules(site: Site, cluster: Cluster) -> Iterator[tuple[str, Rule]]:
-    """Yield (namespace or CLUSTER_WIDE, RBAC rule) for each permission that the enabled precondition probes need for
-    this cluster.
-    """
+    """Yield (namespace or CLUSTER_WIDE, rule) for each permission that one cluster's probes need."""
     yield from ((cluster.namespace, rule) for rule in template_rules(site, cluster))
     if site.preconditions_of(cluster).hosts:
         yield from _host_rules(cluster)
-    if site.preconditions.images and any(provider.machines == "MetalMachine" for provider in cluster.infrastructure):
+
+    uses_sidero = any(provider.machines == "MetalMachine" for provider in cluster.infrastructure)
+    if site.preconditions.images and uses_sidero:
         yield CLUSTER_WIDE, Rule(SIDERO, ("environments", "serverclasses"), _LIST)
-    if site.preconditions.talosctl and (adapter := site.adapter_of(cluster)) and adapter.uses_talos:
-        # A Role could not be applied where the provider's namespace has another name.
-        yield CLUSTER_WIDE, Rule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), ("get",), (TALOS_PROVIDER_NAME,))
+
+    adapter = site.adapter_of(cluster)
+    if site.preconditions.talosctl and adapter and adapter.uses_talos:
+        # The rule is cluster-wide, because the Talos provider's namespace differs between installations.
+        yield (
+            CLUSTER_WIDE,
+            Rule(TALOS_PROVIDER.group, (TALOS_PROVIDER.plural,), verbs=("get",), names=(TALOS_PROVIDER_NAME,)),
+        )
 
 
 def template_rules(site: Site, cluster: Cluster) -> Iterator[Rule]:

@@ -4,8 +4,9 @@ No rule uses a wildcard or grants access to Secrets. There is one Role per names
 namespace, and a ClusterRole only for preconditions that list cluster-scoped kinds.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import chain
+from typing import NamedTuple
 
 from guards.kube.access import (
     BACKSTOP_RUN_RULES,
@@ -53,20 +54,29 @@ CLUSTERS_PER_ROLE = 500
 A Role lists each cluster's Lease and RolloutPermit by name, so it grows with every cluster.
 """
 
-_API = "rbac.authorization.k8s.io"
+_RBAC_GROUP = "rbac.authorization.k8s.io"
+
+
+class BoundRole(NamedTuple):
+    """A Role to generate, with the ServiceAccounts that its binding names."""
+
+    name: str
+    namespace: str
+    """Empty for a ClusterRole."""
+    rules: tuple[Rule, ...]
+    accounts: tuple[str, ...]
 
 
 def build(site: Site) -> list[Manifest]:
-    """Return all the objects of the generated rbac.yaml: the ServiceAccounts first, then the Roles
-    and their bindings.
-    """
+    """Return the objects of rbac.yaml: the ServiceAccounts first, then the Roles and their bindings."""
     accounts: list[str] = []
     roles: list[Manifest] = []
-    for name, namespace, rules, holders in grants(site):
-        accounts += holders
-        roles += _role_and_binding(site, name, namespace, rules, holders)
-    created = [account for account in dict.fromkeys(accounts) if account not in users_accounts(site)]
-    return [*(_service_account(site, account) for account in created), *roles]
+    for role in grants(site):
+        accounts += role.accounts
+        roles += _role_and_binding(site, role)
+
+    generated_accounts = [account for account in dict.fromkeys(accounts) if account not in users_accounts(site)]
+    return [*(_service_account(site, account) for account in generated_accounts), *roles]
 
 
 def _service_account(site: Site, name: str) -> Manifest:
@@ -92,41 +102,36 @@ def users_accounts(site: Site) -> tuple[str, ...]:
     return tuple(account for account in site.hook_accounts if account not in generated)
 
 
-Grant = tuple[str, str, tuple[Rule, ...], tuple[str, ...]]
-"""One Role to generate, as (name, namespace, rules, bound ServiceAccounts).
-
-The namespace is empty for a ClusterRole.
-"""
-
-
-def grants(site: Site) -> Iterator[Grant]:
+def grants(site: Site) -> Iterator[BoundRole]:
     """Yield every exported Role with the ServiceAccounts bound to it."""
     step_accounts = (RUNNER, REMEDIATOR) if site.remediation.enabled else (RUNNER,)
     run_rules: tuple[Rule, ...] = RUN_RULES
     if site.has_hooks or talosctl.image(site):
         run_rules += CAUSE_RULES
-    yield RUN_ROLE, site.argo.namespace, run_rules, step_accounts
+    yield BoundRole(RUN_ROLE, site.argo.namespace, run_rules, accounts=step_accounts)
     if site.has_hooks:
-        yield HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, (HOOK_ACCOUNT, *users_accounts(site))
+        yield BoundRole(HOOK_ACCOUNT, site.argo.namespace, HOOK_RULES, accounts=(HOOK_ACCOUNT, *users_accounts(site)))
 
     readers = (*step_accounts, DRILLER)
     for namespace, rules in checks.rules(site).items():
-        yield checks.ROLE, namespace, rules, readers
+        yield BoundRole(checks.ROLE, namespace, rules, accounts=readers)
     for namespace, rules in preconditions.rules(site).items():
-        yield preconditions.ROLE, namespace, rules, readers
+        yield BoundRole(preconditions.ROLE, namespace, rules, accounts=readers)
+
     for namespace in site.namespaces:
-        yield from _step_grants(site, namespace, step_accounts)
-        yield from _trigger_grants(site, namespace)
-    yield f"{DRILLER}-run", site.argo.namespace, DRILL_RULES, (DRILLER,)
-    yield from _optional_account_grants(site)
+        yield from _step_roles(site, namespace, step_accounts)
+        yield from _trigger_roles(site, namespace)
+    yield BoundRole(f"{DRILLER}-run", site.argo.namespace, DRILL_RULES, accounts=(DRILLER,))
+    yield from _optional_account_roles(site)
 
 
-def _step_grants(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[Grant]:
+def _step_roles(site: Site, namespace: str, accounts: tuple[str, ...]) -> Iterator[BoundRole]:
     """Yield the Roles of runs and drills in a namespace that holds Clusters."""
-    providers: tuple[Kind, ...] = ()
+    provider_kinds: tuple[Kind, ...] = ()
     for adapter in site.adapters_in(namespace):
-        providers += adapter.granted
-    machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
+        provider_kinds += adapter.granted
+    machine_resources = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
+
     for account in accounts:
         is_remediator = account == REMEDIATOR
         for name, clusters in numbered(account, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
@@ -134,66 +139,77 @@ def _step_grants(site: Site, namespace: str, accounts: tuple[str, ...]) -> Itera
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
             leases += tuple(attention_lease_name(cluster.name) for cluster in enforced)
             permits = tuple(permit_name(cluster.name) for cluster in enforced)
-            rules = cluster_rules(machines, leases, remediator=is_remediator, permits=permits, providers=providers)
-            yield name, namespace, rules, (account,)
+            rules = cluster_rules(
+                machine_resources, leases, remediator=is_remediator, permits=permits, providers=provider_kinds
+            )
+            yield BoundRole(name, namespace, rules, accounts=(account,))
 
-    drill_rules = read_only(cluster_rules(machines, (), providers=providers))
+    drill_rules = read_only(cluster_rules(machine_resources, (), providers=provider_kinds))
     if any(map(site.enforces, site.clusters_in(namespace))):
         drill_rules += rules_for((ROLLOUT_PERMIT,), ("get",))
-    yield DRILLER, namespace, drill_rules, (DRILLER,)
+    yield BoundRole(DRILLER, namespace, drill_rules, accounts=(DRILLER,))
 
 
-def _trigger_grants(site: Site, namespace: str) -> Iterator[Grant]:
+def _trigger_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
     """Yield the Roles with which the triggers read the control planes of a namespace."""
     control_planes = tuple(adapter.kind for adapter in site.adapters_in(namespace))
     if control_planes and site.events.enabled:
-        yield EVENT_SOURCE, namespace, rules_for(control_planes, EVENT_SOURCE_VERBS), (EVENT_SOURCE,)
+        yield BoundRole(
+            EVENT_SOURCE, namespace, rules_for(control_planes, EVENT_SOURCE_VERBS), accounts=(EVENT_SOURCE,)
+        )
     if site.backstop:
-        yield from _backstop_grants(site, namespace)
+        yield from _backstop_roles(site, namespace)
 
 
-def _backstop_grants(site: Site, namespace: str) -> Iterator[Grant]:
-    providers: list[Kind] = []
+def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
+    provider_kinds: list[Kind] = []
     for adapter in site.adapters_in(namespace):
-        providers += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
+        provider_kinds += (kind for kind in adapter.granted if kind != adapter.bootstrap_template)
         if adapter.compares_origins:
-            providers += site.infrastructure_in(namespace)
+            provider_kinds += site.infrastructure_in(namespace)
+
     for name, clusters in numbered(BACKSTOP, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
         leases = tuple(lease_name(cluster.name) for cluster in clusters)
         permits = tuple(permit_name(cluster.name) for cluster in clusters if site.enforces(cluster))
-        yield name, namespace, backstop_rules(tuple(providers), leases, permits), (BACKSTOP,)
+        yield BoundRole(name, namespace, backstop_rules(tuple(provider_kinds), leases, permits), accounts=(BACKSTOP,))
 
 
-def _optional_account_grants(site: Site) -> Iterator[Grant]:
+def _optional_account_roles(site: Site) -> Iterator[BoundRole]:
+    """Yield the Roles of the ServiceAccounts that exist only if the config file enables them."""
     if site.has_trigger:
-        yield SENSOR, site.argo.namespace, SENSOR_RULES, (SENSOR,)
+        yield BoundRole(SENSOR, site.argo.namespace, SENSOR_RULES, accounts=(SENSOR,))
     if site.backstop:
-        yield f"{BACKSTOP}-run", site.argo.namespace, BACKSTOP_RUN_RULES, (BACKSTOP,)
-        yield from _settings_grants(site, BACKSTOP)
+        yield BoundRole(f"{BACKSTOP}-run", site.argo.namespace, BACKSTOP_RUN_RULES, accounts=(BACKSTOP,))
+        yield from _settings_roles(site, BACKSTOP)
     if "submitter" in site.service_accounts:
-        yield SUBMITTER, site.argo.namespace, SUBMITTER_RULES, (SUBMITTER,)
+        yield BoundRole(SUBMITTER, site.argo.namespace, SUBMITTER_RULES, accounts=(SUBMITTER,))
     if "guards" in site.service_accounts:
-        yield from _guard_grants(site)
+        yield from _guard_roles(site)
 
 
-def _settings_grants(site: Site, account: str) -> Iterator[Grant]:
+def _settings_roles(site: Site, account: str) -> Iterator[BoundRole]:
     """Yield the Roles that let an account read the clusters' settings ConfigMaps, if those are exported."""
     if settings.are_separate(site):
         for name, clusters in numbered(f"{account}-settings", batches(site.clusters, CLUSTERS_PER_ROLE)):
             names = tuple(settings_name(cluster.namespace, cluster.name) for cluster in clusters)
-            yield name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), (account,)
+            yield BoundRole(
+                name, site.argo.namespace, (Rule("", (CONFIG_MAP.plural,), ("get",), names),), accounts=(account,)
+            )
 
 
-def _guard_grants(site: Site) -> Iterator[Grant]:
+def _guard_roles(site: Site) -> Iterator[BoundRole]:
     """Yield the Roles of the account for the public guards. Its only write is the task result that every pod needs."""
-    yield f"{GUARDS}-run", site.argo.namespace, GUARDS_RULES, (GUARDS,)
-    yield from _settings_grants(site, GUARDS)
+    yield BoundRole(f"{GUARDS}-run", site.argo.namespace, GUARDS_RULES, accounts=(GUARDS,))
+    yield from _settings_roles(site, GUARDS)
     for namespace in site.namespaces:
-        machines = tuple(dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace)))
-        providers = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
-        polled = read_only(cluster_rules(machines, (), providers=providers))
+        machine_resources = tuple(
+            dict.fromkeys((kind.group, kind.plural) for kind in site.infrastructure_in(namespace))
+        )
+        provider_kinds = tuple(chain.from_iterable(adapter.granted for adapter in site.adapters_in(namespace)))
+        read_rules = read_only(cluster_rules(machine_resources, (), providers=provider_kinds))
+
         for name, clusters in numbered(GUARDS, batches(site.clusters_in(namespace), CLUSTERS_PER_ROLE)):
-            rules = list(polled)
+            rules = list(read_rules)
             leases = tuple(lease_name(cluster.name) for cluster in clusters)
             rules.append(Rule(LEASE.group, (LEASE.plural,), ("get",), leases))
             enforced = [cluster for cluster in clusters if site.enforces(cluster)]
@@ -202,25 +218,32 @@ def _guard_grants(site: Site) -> Iterator[Grant]:
             if site.preconditions.references:
                 for cluster in enforced:
                     rules += preconditions.template_rules(site, cluster)
-            yield name, namespace, tuple(dict.fromkeys(rules)), (GUARDS,)
+            yield BoundRole(name, namespace, tuple(dict.fromkeys(rules)), accounts=(GUARDS,))
 
 
-def _role_and_binding(
-    site: Site, name: str, namespace: str, rules: Iterable[Rule], accounts: Iterable[str]
-) -> tuple[Manifest, Manifest]:
+def _role_and_binding(site: Site, bound_role: BoundRole) -> tuple[Manifest, Manifest]:
+    name, namespace, rules, accounts = bound_role
     kind = "Role" if namespace else "ClusterRole"
-    name = name if namespace else f"{name}.{site.argo.namespace}"  # each installation has its own run namespace
-    role = manifest(f"{_API}/v1", kind, metadata(name, namespace), rules=[_rule(rule) for rule in rules])
+    if not namespace:
+        # Several installations can share a management cluster, so a ClusterRole's name includes the run namespace.
+        name = f"{name}.{site.argo.namespace}"
+
+    role = manifest(
+        f"{_RBAC_GROUP}/v1", kind, metadata(name, namespace), rules=[_rule_manifest(rule) for rule in rules]
+    )
     binding = manifest(
-        f"{_API}/v1",
+        f"{_RBAC_GROUP}/v1",
         f"{kind}Binding",
         metadata(name, namespace),
-        roleRef={"apiGroup": _API, "kind": kind, "name": name},
-        subjects=[{"kind": "ServiceAccount", "name": who, "namespace": namespace_of(site, who)} for who in accounts],
+        roleRef={"apiGroup": _RBAC_GROUP, "kind": kind, "name": name},
+        subjects=[
+            {"kind": "ServiceAccount", "name": subject, "namespace": namespace_of(site, subject)}
+            for subject in accounts
+        ],
     )
     return role, binding
 
 
-def _rule(rule: Rule) -> Manifest:
+def _rule_manifest(rule: Rule) -> Manifest:
     names = {"resourceNames": list(rule.names)} if rule.names else {}
     return {"apiGroups": [rule.group], "resources": list(rule.resources), **names, "verbs": list(rule.verbs)}

@@ -8,11 +8,16 @@ from guards.parameters import ASKED, DEFAULT_REMEDIATIONS, ParameterSpec
 from workflows.manifests.settings_text import as_yaml
 from workflows.site import Notification, Site
 
+ALL_CLUSTERS = ""
+"""The key of the values that apply to every cluster, in a mapping whose other keys are NAMESPACE/NAME."""
+
 
 def default_of(site: Site, spec: ParameterSpec) -> str | None:
     """Return the parameter's default for clusters without their own value, or None if each run must supply it."""
-    value = DEFAULT_REMEDIATIONS if spec.name == "maxRemediations" and site.remediation.enabled else spec.default
-    return site.parameters.get(spec.name, value)
+    builtin_default = spec.default
+    if spec.name == "maxRemediations" and site.remediation.enabled:
+        builtin_default = DEFAULT_REMEDIATIONS
+    return site.parameters.get(spec.name, builtin_default)
 
 
 def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
@@ -24,21 +29,26 @@ def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
 
 
 def site_values(site: Site) -> str:
-    """Return the run parameters that the config file sets, as YAML for the step input `siteValues`. Empty if it sets
-    none.
+    """Return the run parameters that the config file sets, as YAML for the step input `siteValues`.
 
-    The steps use these values for the parameters that a run leaves unset.
+    The steps use these values for the parameters that a run leaves unset. The text is empty if there are none.
     """
     values = values_by_cluster(site)
-    same_soak = {f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters if site.soak and not cluster.soak}
-    return as_yaml(values, same_soak) if any(values.values()) else ""
+    if not any(values.values()):
+        return ""
+
+    clusters_with_site_soak = set()
+    for cluster in site.clusters:
+        if site.soak and not cluster.soak:
+            clusters_with_site_soak.add(f"{cluster.namespace}/{cluster.name}")
+    return as_yaml(values, clusters_with_site_soak)
 
 
 def values_of_all(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
-    differing = {spec.name: default_of(site, spec) or "" for spec in ASKED if varies_by_cluster(site, spec)}
-    defaults = differing | _notify_parameters(site.notify) | site.windows_of_runs
-    if site.waits:
+    fallbacks = {spec.name: default_of(site, spec) or "" for spec in ASKED if varies_by_cluster(site, spec)}
+    defaults = fallbacks | _notify_parameters(site.notify) | site.windows_of_runs
+    if site.waits:  # the steps then apply the deadline, because Argo would also count deliberate waits
         defaults["deadline"] = site.argo.deadline
     return defaults
 
@@ -46,9 +56,9 @@ def values_of_all(site: Site) -> dict[str, str]:
 def values_by_cluster(site: Site) -> dict[str, dict[str, str]]:
     """Return the run parameter values of each cluster that has its own, keyed by NAMESPACE/NAME.
 
-    The key "" holds the defaults for all clusters.
+    The key ALL_CLUSTERS holds the defaults for all clusters.
     """
-    by_cluster = {"": values_of_all(site)}
+    by_cluster = {ALL_CLUSTERS: values_of_all(site)}
     for cluster in site.clusters:
         if values := site.own_parameters(cluster) | _notify_parameters(cluster.notify):
             by_cluster[f"{cluster.namespace}/{cluster.name}"] = values

@@ -34,12 +34,9 @@ from workflows.manifests.steps import EXPECTS_MORE, output, step, summary, timel
 from workflows.site import Site
 
 AGAIN = "again"
+"""The input that is true if a scope's template restarts after a wait, such as for an approval."""
 DECISION = "decision"
-"""Names of an input and an output of the Argo templates that roll out the control plane or the workers.
-
-The input `again` is true if the template is restarting after a wait, such as for an approval. The output `decision`
-tells the Workflow whether to continue the rollout: the value `roll` means yes.
-"""
+"""The output that tells the Workflow whether to continue the rollout. The value `roll` means yes."""
 
 
 @dataclass(frozen=True)
@@ -56,53 +53,60 @@ def preflight(site: Site, *, tries_hooks: bool) -> Script:
 
     With `tries_hooks`, the step also outputs which hooks get a trial before the first permit.
     """
-    results = [output(DECISION, "unknown")]
+    results = [output(DECISION, default="unknown")]
     if site.enforced:
-        results.append(output(ENFORCED, "1"))
-    if tries_hooks:  # an image that does not write the call must fail the trials, not skip them
-        results.append(output(CALL, "e30="))  # base64 of {}
-    return step(site, "preflight", *results, summary(), timeline(), tells=False, **EXPECTS_MORE)
+        results.append(output(ENFORCED, default="1"))
+    if tries_hooks:
+        # If the step image does not write this output, the non-empty default fails the trials instead of skipping them.
+        results.append(output(CALL, default="e30="))  # base64 of {}
+    return step(site, "preflight", *results, summary(), timeline(), notifies=False, **EXPECTS_MORE)
 
 
-def supervised(site: Site, checks: Script) -> Sequence[Script | Steps]:
-    """Return the Argo templates that roll out the control plane and the workers. `checks` is that of preflight.
+def supervised(site: Site, preflight_template: Script) -> Sequence[Script | Steps]:
+    """Return the two Argo templates that roll out the control plane and the workers, in that order.
 
     Each is a single monitoring pod in watch mode. Enforce mode adds a group of steps for each replaced machine.
     """
 
-    def supervisor(name: str) -> Script:
-        asks_to_wait = [output(key, "") for key in suspension.OUTPUTS if site.suspends]
-        return step(site, name, summary(), timeline(), *asks_to_wait, acts=True, **EXPECTS_MORE)
+    def build_supervisor(name: str) -> Script:
+        wait_outputs = [output(key, default="") for key in suspension.OUTPUTS if site.suspends]
+        return step(site, name, summary(), timeline(), *wait_outputs, may_remediate=True, **EXPECTS_MORE)
 
-    supervisors = [supervisor(name) for name in SCOPES]
+    supervisors = [build_supervisor(name) for name in SCOPES]
     if not site.enforced:
         return supervisors
-    shared = Shared(checks, rounds(site), _waiting(site) if site.suspends else None)
-    return [_scope(site, template, shared) for template in supervisors]
+    shared = Shared(
+        preflight=preflight_template, rounds=rounds(site), waiting=_build_wait_template(site) if site.suspends else None
+    )
+    return [_build_scope_template(site, template, shared) for template in supervisors]
 
 
-def _scope(site: Site, supervisor: Script, shared: Shared) -> Steps:
+def _build_scope_template(site: Site, supervisor: Script, shared: Shared) -> Steps:
     """Return the Argo template that rolls out either the control plane or the workers.
 
     `supervisor` is the step that monitors that rollout and grants its permits. If the run is suspended, for example for
     an approval, the template starts that step again afterwards.
     """
-    work = _supervision(site, supervisor, shared)
+    supervision = _build_supervision_template(site, supervisor, shared)
     if not (shared.waiting or site.max_concurrent_clusters):
-        return work
+        return supervision
+
     name = f"roll-{supervisor.name}"
     work_step = QUEUE if site.max_concurrent_clusters else "roll"
-    decision = _decision_of(*([CONTINUE, WAIT] if shared.waiting else []), work_step)
+    decision = _decision_expression(CONTINUE, WAIT, work_step) if shared.waiting else _decision_expression(work_step)
+
     with Steps(name=name, inputs=inputs(ENFORCED, AGAIN), outputs=outputs(decision=decision)) as roll:
         with roll.parallel():
             Step(
                 name=work_step,
-                template=work,
+                template=supervision,
                 arguments=forwarded(ENFORCED, AGAIN),
                 when=_mode_condition(site, enforced=True),
             )
             if site.max_concurrent_clusters:  # watch mode cannot hold a rollout, so it must not queue
                 Step(name="watch", template=supervisor, when=_mode_condition(site, enforced=False))
+
+        # If the supervisor has asked for a wait, the run waits, and this template then calls itself.
         if shared.waiting:
             request = {key: as_tag(output_of(work_step, key)) for key in suspension.OUTPUTS}
             Step(
@@ -126,7 +130,7 @@ def _mode_condition(site: Site, *, enforced: bool) -> str | None:
     return f"'{{{{inputs.parameters.{ENFORCED}}}}}' {comparison} '0'" if site.max_concurrent_clusters else None
 
 
-def _decision_of(*steps: str) -> str:
+def _decision_expression(*steps: str) -> str:
     """Return an Argo expression for the `decision` output of the first of these steps that succeeded.
 
     If none succeeded, the expression gives `roll`, which means that the rollout continues.
@@ -141,46 +145,48 @@ def _decision_of(*steps: str) -> str:
     )
 
 
-def _supervision(site: Site, supervisor: Script, shared: Shared) -> Steps:
+def _build_supervision_template(site: Site, supervisor: Script, shared: Shared) -> Steps:
     """Return the Argo template that runs two things in parallel: the step that grants permits, and the steps that run
     each machine's hooks and display its progress.
 
     The template holds the `maxConcurrentClusters` semaphore, if that is configured. Argo releases the semaphore whether
     the template succeeds or fails.
     """
-    queues = bool(site.max_concurrent_clusters)
-    checks_again = queues or shared.waiting is not None  # the cluster may have changed in the meantime
-    decision = _decision_of(*(["preflight"] if checks_again else []))
-    rolls = f"({decision}) == 'roll'" if checks_again else None
+    has_queue = bool(site.max_concurrent_clusters)
+    repeats_preflight = has_queue or shared.waiting is not None  # the cluster may have changed in the meantime
+    decision = _decision_expression("preflight") if repeats_preflight else _decision_expression()
+    may_roll = f"({decision}) == 'roll'" if repeats_preflight else None
     wait_request = {name: output_of("supervise", name) for name in suspension.OUTPUTS if shared.waiting}
-    slot = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
+    semaphore = models.SemaphoreRef(config_map_key_ref=models.ConfigMapKeySelector(name=SEMAPHORE, key=LIMIT))
+
     with Steps(
-        name=f"{QUEUE if queues else 'supervise'}-{supervisor.name}",
+        name=f"{QUEUE if has_queue else 'supervise'}-{supervisor.name}",
         inputs=inputs(ENFORCED, AGAIN),
         outputs=outputs(decision=decision, **wait_request),
-        synchronization=models.Synchronization(semaphores=[slot]) if queues else None,
-    ) as work:
-        if checks_again:
+        synchronization=models.Synchronization(semaphores=[semaphore]) if has_queue else None,
+    ) as supervision:
+        if repeats_preflight:
             Step(
                 name="preflight",
                 template=shared.preflight,
-                when=None if queues else f"{{{{inputs.parameters.{AGAIN}}}}}",
+                when=None if has_queue else f"{{{{inputs.parameters.{AGAIN}}}}}",
             )
-        with work.parallel():
-            Step(name="supervise", template=supervisor, when=rolls and as_tag(rolls))
+
+        with supervision.parallel():
+            Step(name="supervise", template=supervisor, when=may_roll and as_tag(may_roll))
             Step(
                 name=ROUNDS,
                 template=shared.rounds,
                 arguments={
-                    "id": "{{steps.preflight.id}}" if checks_again else str(supervisor.name),
+                    "id": "{{steps.preflight.id}}" if repeats_preflight else str(supervisor.name),
                     "scope": supervisor.name,
                 },
-                when=as_tag(all_of(f"inputs.parameters.{ENFORCED} != '0'", rolls)),
+                when=as_tag(all_of(f"inputs.parameters.{ENFORCED} != '0'", may_roll)),
             )
-    return work
+    return supervision
 
 
-def _waiting(site: Site) -> Steps:
+def _build_wait_template(site: Site) -> Steps:
     """Return the Argo template for a run that is waiting, for example for an approval.
 
     It runs two steps in parallel: a pod that monitors the cluster, and a Suspend step that a person resumes to approve.
@@ -188,16 +194,24 @@ def _waiting(site: Site) -> Steps:
     If the approval is no longer needed, the pod sets a global output that changes the Suspend step's `duration` to
     zero. It cannot resume that step directly, because pods may not modify the Workflow.
     """
-    released = output(RELEASED, "")
-    released.global_name = RELEASED
+    release_output = output(RELEASED, default="")
+    release_output.global_name = RELEASED
     watch = step(
-        site, WAIT, output(DECISION, "unknown"), released, summary(), timeline(), evaluates=True, **EXPECTS_MORE
+        site,
+        WAIT,
+        output(DECISION, default="unknown"),
+        release_output,
+        summary(),
+        timeline(),
+        runs_checks=True,
+        **EXPECTS_MORE,
     )
     approval = Suspend(
         name=APPROVAL,
         inputs=inputs(REASON, KEY, "run", "id"),
         duration=as_tag(f"workflow.outputs?.parameters?.{RELEASED} == inputs.parameters.id ? '0s' : ''"),
     )
+
     with (
         Steps(
             name=WAITING,

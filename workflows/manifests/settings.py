@@ -10,7 +10,7 @@ import json
 from guards.shared.naming import settings_name
 from guards.shared.semaphore import LIMIT, SEMAPHORE
 from workflows.manifests.metadata import PART_OF, Manifest, manifest, metadata
-from workflows.manifests.run_defaults import site_values, values_by_cluster, values_of_all
+from workflows.manifests.run_defaults import ALL_CLUSTERS, site_values, values_by_cluster, values_of_all
 from workflows.manifests.settings_text import as_yaml
 from workflows.manifests.sizes import KIB, size
 from workflows.site import Site
@@ -27,16 +27,14 @@ If the config file names more, each pod mounts only the Secret of its own cluste
 """
 NO_SECRET = "capi-rollout-notify"  # noqa: S105 - an optional volume needs a name even if nobody is notified
 
-_READ_BY_ARGO = {"workflows.argoproj.io/configmap-type": "Parameter"}
+_ARGO_PARAMETER_LABEL = {"workflows.argoproj.io/configmap-type": "Parameter"}
 
 
 def are_separate(site: Site) -> bool:
-    """Return whether each cluster's run parameters are exported in their own ConfigMap instead of inside the
-    WorkflowTemplate.
-    """
+    """Return whether the clusters' run parameters go into ConfigMaps instead of into the WorkflowTemplate."""
     if len(site.notify_secrets) > MOUNTED_SECRETS:
         return True
-    # Measuring the JSON is quick, and keeps the ConfigMaps wherever an earlier release exported them.
+    # Earlier releases measured only the JSON. It still counts, so that an upgrade does not remove a site's ConfigMaps.
     return len(json.dumps(values_by_cluster(site))) > INLINE or size(site_values(site)) > INLINE
 
 
@@ -51,18 +49,15 @@ def config_maps(site: Site) -> list[Manifest]:
     """Return each cluster's settings ConfigMap. Empty if the settings fit into the WorkflowTemplate."""
     if not are_separate(site):
         return []
-    known = values_by_cluster(site)
-    return [
-        manifest(
-            "v1",
-            "ConfigMap",
-            metadata(
-                settings_name(cluster.namespace, cluster.name), site.argo.namespace, labels=PART_OF | _READ_BY_ARGO
-            ),
-            data=_inputs(known[""] | known.get(f"{cluster.namespace}/{cluster.name}", {})),
-        )
-        for cluster in site.clusters
-    ]
+
+    by_cluster = values_by_cluster(site)
+    manifests = []
+    for cluster in site.clusters:
+        values = by_cluster[ALL_CLUSTERS] | by_cluster.get(f"{cluster.namespace}/{cluster.name}", {})
+        name = settings_name(cluster.namespace, cluster.name)
+        object_metadata = metadata(name, site.argo.namespace, labels=PART_OF | _ARGO_PARAMETER_LABEL)
+        manifests.append(manifest("v1", "ConfigMap", object_metadata, data=_as_step_inputs(values)))
+    return manifests
 
 
 def fallback_inputs(site: Site) -> dict[str, str]:
@@ -70,8 +65,8 @@ def fallback_inputs(site: Site) -> dict[str, str]:
 
     These are the config file's defaults, but with remediation turned off, because the missing parameters may forbid it.
     """
-    return _inputs(values_of_all(site) | {"maxRemediations": "0"})
+    return _as_step_inputs(values_of_all(site) | {"maxRemediations": "0"})
 
 
-def _inputs(values: dict[str, str]) -> dict[str, str]:
-    return {"siteValues": as_yaml({"": values}), "notifySecret": values.get("notifySecret", NO_SECRET)}
+def _as_step_inputs(values: dict[str, str]) -> dict[str, str]:
+    return {"siteValues": as_yaml({ALL_CLUSTERS: values}), "notifySecret": values.get("notifySecret", NO_SECRET)}

@@ -16,7 +16,8 @@ from pydantic.alias_generators import to_camel
 from guards.shared.site_values import ALL_POOLS, DEFAULTS
 from workflows.yamls.plain import is_plain
 
-_UNSAFE = r"\{(?=\{)|\$|[^\x20-\x7e]"
+_UNSAFE_CHARACTER = r"\{(?=\{)|\$|[^\x20-\x7e]"
+"""Matches a character that must be escaped: the first brace of `{{`, a `$`, or one outside printable ASCII."""
 _ESCAPES = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t"}
 _CANARY_COMMENT = "# canary holds the keys soak and approval of the config file.\n"
 
@@ -40,10 +41,14 @@ def as_yaml(values: Mapping[str, Mapping[str, str]], same_soak: Collection[str] 
         document[cluster or DEFAULTS] = settings
         if cluster in same_soak and "canary" in settings:
             sharing_soak.append(settings["canary"][DEFAULTS])
+
     if len(sharing_soak) > 1:
-        for canary in sharing_soak:
-            canary["soak"] = _Verbatim(f"&soak {_scalar(canary['soak'])}" if canary is sharing_soak[0] else "*soak")
-    text = "".join(f"{line}\n" for line in _lines(document))
+        first, *remaining = sharing_soak
+        first["soak"] = _Verbatim(f"&soak {_format_scalar(first['soak'])}")
+        for canary in remaining:
+            canary["soak"] = _Verbatim("*soak")
+
+    text = "".join(f"{line}\n" for line in _format_block(document))
     if any("canary" in settings for settings in document.values()):
         return _CANARY_COMMENT + text
     return text
@@ -57,54 +62,64 @@ def _parse_parameter(name: str, text: str) -> Any:
     if name == "windows":
         return text.split("; ") if text else []
     if name == "canary" and text:
-        pools = json.loads(text)
-        shared = pools.pop("")
-        by_pool = {DEFAULTS: shared}
-        for pool, settings in pools.items():
-            by_pool[pool] = {key: value for key, value in settings.items() if shared.get(key) != value}
-        return by_pool
+        return _parse_canary(text)
     if name in ("checks", "storage", "volumes") and text:
-        return json.loads(text, object_hook=lambda row: {_camel(key): value for key, value in row.items()})
+        return json.loads(text, object_hook=lambda row: {_to_camel_case(key): value for key, value in row.items()})
     if name == "hooks" and text:
         return {pool or ALL_POOLS: phases for pool, phases in json.loads(text).items()}
     return text
 
 
-_camel = lru_cache(64)(to_camel)
+def _parse_canary(text: str) -> dict[str, Any]:
+    """Return the soak and approval settings by pool. A pool lists only the values that differ from the defaults."""
+    pools = json.loads(text)
+    defaults = pools.pop("")
+    by_pool = {DEFAULTS: defaults}
+    for pool, settings in pools.items():
+        by_pool[pool] = {key: value for key, value in settings.items() if defaults.get(key) != value}
+    return by_pool
 
 
-def _lines(part: dict[str, Any] | list[Any]) -> Iterator[str]:
+_to_camel_case = lru_cache(64)(to_camel)
+
+
+def _format_block(collection: dict[str, Any] | list[Any]) -> Iterator[str]:
     """Yield the lines of a mapping or a list in block style."""
-    entries = [(f"{_scalar(k)}:", v) for k, v in part.items()] if isinstance(part, dict) else [("-", v) for v in part]
-    for head, value in entries:
+    if isinstance(collection, dict):
+        entries = [(f"{_format_scalar(key)}:", value) for key, value in collection.items()]
+    else:
+        entries = [("-", value) for value in collection]
+
+    for prefix, value in entries:
         if value and isinstance(value, dict | list):
-            below = list(_lines(value))
-            yield f"- {below.pop(0)}" if head == "-" else head
-        elif isinstance(value, str) and _fits_a_block(value):
-            below = value.splitlines()
-            yield f"{head} |" if value.endswith("\n") else f"{head} |-"
+            nested_lines = list(_format_block(value))
+            yield f"- {nested_lines.pop(0)}" if prefix == "-" else prefix
+        elif isinstance(value, str) and _can_be_literal_block(value):
+            nested_lines = value.splitlines()
+            yield f"{prefix} |" if value.endswith("\n") else f"{prefix} |-"
         else:
-            below = []
-            yield f"{head} {_scalar(value) if type(value) is str else _unquoted(value)}"
-        yield from (f"  {line}" if line else "" for line in below)
+            nested_lines = []
+            yield f"{prefix} {_format_scalar(value) if type(value) is str else _unquoted(value)}"
+        yield from (f"  {line}" if line else "" for line in nested_lines)
 
 
 def _unquoted(value: object) -> str:
     return value if isinstance(value, _Verbatim) else json.dumps(value)
 
 
-def _fits_a_block(text: str) -> bool:
+def _can_be_literal_block(text: str) -> bool:
     """Return whether a text has several lines, and can be a literal block, in which nothing can be escaped."""
     return "\n" in text and not re.search(r"^\s| \n| \Z|\n\n\Z|\{\{|\$|[^\x20-\x7e\n]", text)
 
 
 @lru_cache(4096)
-def _scalar(text: str) -> str:
+def _format_scalar(text: str) -> str:
+    """Return a string as a YAML scalar: plain if possible, and in double quotes if it needs escapes."""
     if is_plain(text):
         return text
-    if re.search(r'["\\]', text) and not re.search(_UNSAFE, text):
+    if re.search(r'["\\]', text) and not re.search(_UNSAFE_CHARACTER, text):
         return "'" + text.replace("'", "''") + "'"
-    return '"' + re.sub(rf'["\\]|{_UNSAFE}', _escape, text) + '"'
+    return '"' + re.sub(rf'["\\]|{_UNSAFE_CHARACTER}', _escape, text) + '"'
 
 
 def _escape(match: re.Match[str]) -> str:

@@ -33,47 +33,54 @@ EXPRESSION = 100_000
 def size(value: object) -> int:
     """Return the size in bytes of a value in Go's JSON encoding, which escapes `<`, `>` and `&`."""
     text = json.dumps(value, separators=(",", ":"))
-    return len(text) + 5 * sum(map(text.count, "<>&"))
+    escaped_count = sum(map(text.count, "<>&"))
+    return len(text) + 5 * escaped_count  # each becomes an escape of six characters
 
 
-def batches(items: Sequence[T], most: int) -> list[Sequence[T]]:
-    """Split a list, in order, into parts of at most `most` items."""
-    return [items[start : start + most] for start in range(0, len(items), most)]
+def batches(items: Sequence[T], max_count: int) -> list[Sequence[T]]:
+    """Split a list, in order, into parts of at most `max_count` items."""
+    return [items[start : start + max_count] for start in range(0, len(items), max_count)]
 
 
-def packed(items: Iterable[tuple[T, object]], limit: int) -> list[list[T]]:
-    """Split the items, in order, into groups that each fit into one Kubernetes object of `limit` bytes.
+def packed(items: Iterable[tuple[T, object]], max_bytes: int) -> list[list[T]]:
+    """Split the items, in order, into groups that each fit into one Kubernetes object of `max_bytes` bytes.
 
     Each item comes paired with the content that it adds to the object, which determines its size.
     """
     parts: list[list[T]] = []
-    free = 0
+    free_bytes = 0
     for item, content in items:
-        needed = size(content) + 1
-        if needed > free:
+        item_bytes = size(content) + 1  # with the comma after it
+        if item_bytes > free_bytes:
             parts.append([])
-            free = limit - KIB  # for the object's metadata and other fields
+            free_bytes = max_bytes - KIB  # for the object's metadata and other fields
         parts[-1].append(item)
-        free -= needed
+        free_bytes -= item_bytes
     return parts
 
 
 def numbered(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
     """Name the parts `name`, `name-2`, `name-3` and so on, so that the first keeps its name when the fleet grows."""
-    return ((name if number == 1 else f"{name}-{number}", part) for number, part in enumerate(parts, start=1))
+    for number, part in enumerate(parts, start=1):
+        suffix = "" if number == 1 else f"-{number}"
+        yield name + suffix, part
 
 
 def excess(manifest: Manifest) -> str:
     """Return a message describing the size limit that this manifest exceeds, or "" if it exceeds none."""
-    actual = size(manifest)
-    if actual > ANNOTATION:
-        return f"has {actual:,} bytes; kubectl apply can store {ANNOTATION:,}"
-    if manifest["kind"] in ("Sensor", "EventSource") and actual > ENVIRONMENT:
-        return f"has {actual:,} bytes; its pod cannot start with more than {ENVIRONMENT:,}"
+    total_bytes = size(manifest)
+    if total_bytes > ANNOTATION:
+        return f"has {total_bytes:,} bytes; kubectl apply can store {ANNOTATION:,}"
+    if manifest["kind"] in ("Sensor", "EventSource") and total_bytes > ENVIRONMENT:
+        return f"has {total_bytes:,} bytes; its pod cannot start with more than {ENVIRONMENT:,}"
+
     if manifest["kind"] == "ValidatingAdmissionPolicy":
         longest = max((len(variable["expression"]) for variable in manifest["spec"].get("variables", ())), default=0)
         if longest > EXPRESSION:
             return f"has an expression of {longest:,} characters; CEL accepts {EXPRESSION:,}"
-    if manifest["kind"] == "ConfigMap" and (values := size(manifest["data"].get("siteValues"))) > SETTINGS:
-        return f"has {values:,} bytes of settings; a step can be given {SETTINGS:,}"
+
+    if manifest["kind"] == "ConfigMap":
+        settings_bytes = size(manifest["data"].get("siteValues"))
+        if settings_bytes > SETTINGS:
+            return f"has {settings_bytes:,} bytes of settings; a step can be given {SETTINGS:,}"
     return ""

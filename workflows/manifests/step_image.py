@@ -1,4 +1,8 @@
-"""The modules that a hook finds in the step image. tests/system/image/test_modules.py compares them with its recipe."""
+"""The Python modules that a hook can import in the step image.
+
+`export` uses these lists to reject a hook with a missing import, without having the image at hand.
+tests/system/image/test_modules.py compares the lists with the image's recipe.
+"""
 
 import sys
 
@@ -42,7 +46,7 @@ LIBRARIES = {
 }
 """The modules of each distribution in ci/image/requirements.lock."""
 PYTHON = (3, 11)
-_STANDARD = """
+_STANDARD_NAMES = """
 abc aifc antigravity argparse array ast asynchat asyncio asyncore atexit audioop base64 bdb binascii bisect builtins
 bz2 cProfile calendar cgi cgitb chunk cmath cmd code codecs codeop collections colorsys compileall concurrent
 configparser contextlib contextvars copy copyreg crypt csv ctypes curses dataclasses datetime dbm decimal difflib dis
@@ -59,7 +63,7 @@ timeit tkinter token tokenize tomllib trace traceback tracemalloc tty turtle tur
 unittest urllib uu uuid venv warnings wave weakref webbrowser winreg winsound wsgiref xdrlib xml xmlrpc zipapp zipfile
 zipimport zlib zoneinfo
 """
-STANDARD = frozenset(_STANDARD.split())
+STANDARD = frozenset(_STANDARD_NAMES.split())
 """The public standard library of the image's Python, which may be older than the one that exports."""
 NOT_BUILT = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
 """Standard modules that need Windows or Tk."""
@@ -69,26 +73,32 @@ SHARED = ("google", "cel_expr_python")
 OF_SOME_BUILDS = frozenset({"distutils", "ensurepip", "lib2to3", "pip", "pkg_resources", "setuptools", "wheel"})
 """The modules that the Containerfile's base image has, but Debian's Python, which scripts/image uses, lacks."""
 
-_OURS = ("guards", *" ".join(LIBRARIES.values()).split())
+_INSTALLED_PACKAGES = ("guards", *" ".join(LIBRARIES.values()).split())
 
 
 def is_standard(module: str) -> bool:
     """Return whether a module, which may have a dotted name, comes with the image's Python."""
-    top = module.partition(".")[0]
-    return top in STANDARD - NOT_BUILT or top in ("__future__", "__main__") or _is_private(top)
+    top_level = module.partition(".")[0]
+    return (
+        top_level in STANDARD - NOT_BUILT
+        or top_level in ("__future__", "__main__")
+        or _is_private_standard_module(top_level)
+    )
 
 
 def may_have(module: str) -> bool:
     """Return whether some build of the step image has a module, judged by the package that it is in."""
-    if _is_in(module, LEFT_OUT):
+    if _is_in_package(module, LEFT_OUT):
         return False
-    is_shipped = any(_is_in(module, package) or _is_in(package, module) for package in _OURS)
+    is_shipped = any(
+        _is_in_package(module, package) or _is_in_package(package, module) for package in _INSTALLED_PACKAGES
+    )
     return is_shipped or is_standard(module) or module.partition(".")[0] in OF_SOME_BUILDS
 
 
-def _is_private(name: str) -> bool:
+def _is_private_standard_module(name: str) -> bool:
     return name.startswith("_") and name in sys.stdlib_module_names
 
 
-def _is_in(module: str, package: str) -> bool:
+def _is_in_package(module: str, package: str) -> bool:
     return f"{module}.".startswith(f"{package}.")

@@ -54,13 +54,14 @@ RETRY = RetryStrategy(
     expression=f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) in [{_RETRIED_EXIT_CODES}]",
     backoff=models.Backoff(duration="5s", factor=models.IntOrString(root="2"), cap="2m"),
 )
-"""Argo retry strategy for lost pods and interrupted steps. A step that deliberately fails the run is never retried."""
+"""Argo's retry strategy for lost pods and interrupted steps. A step that deliberately fails is never retried."""
 
 
 EXPECTS_MORE: dict[str, Any] = {"annotations": {"workflows.argoproj.io/progress": f"0/{MACHINE_WEIGHT}"}}
-"""A pod annotation that reports Argo progress as one machine to come, until the pod publishes its real progress.
+"""Arguments for a Script whose pod reports one machine still to do, until it publishes its real progress.
 
-Argo counts only the pods that exist, so a pod that may be the only running one must have this.
+Argo computes a Workflow's progress from the pods that exist so far. Every pod that may be the only running one
+needs this annotation, or the run would look almost complete.
 """
 
 
@@ -84,41 +85,44 @@ def step(  # noqa: PLR0913 - one switch for each kind of Secret
     site: Site,
     verb: str,
     *outputs: Parameter | Artifact,
-    acts: bool = False,
-    evaluates: bool = False,
-    tells: bool = True,
+    may_remediate: bool = False,
+    runs_checks: bool = False,
+    notifies: bool = True,
     retried: bool = True,
-    **more: Any,
+    **script_options: Any,
 ) -> Script:
     """Return the Argo template of the step that runs `python -m guards VERB`.
 
-    - `acts`: the step gets the remediation ServiceAccount and credentials, if remediation is enabled.
-    - `evaluates`: it mounts the Secrets of the health checks and preconditions. `acts` implies this, and preflight
-      always gets those of the preconditions.
-    - `tells`: it mounts the notification Secrets.
+    - `may_remediate`: the step gets the remediation ServiceAccount and credentials, if remediation is enabled.
+    - `runs_checks`: it mounts the Secrets of the health checks and preconditions. `may_remediate` implies this,
+      and preflight always gets those of the preconditions.
+    - `notifies`: it mounts the notification Secrets.
     - `retried`: Argo starts it again after a lost pod or an interruption.
 
     Further keyword arguments go to Hera's Script.
     """
-    remediates = acts and site.remediation.enabled
+    remediates = may_remediate and site.remediation.enabled
+    volumes: list[EmptyDirVolume | SecretVolume] = [_tmp_volume()]
+    if remediates:
+        volumes.append(_talos_volume(site))
+    if notifies:
+        volumes += _notification_volumes(site)
+    if may_remediate or runs_checks or verb == "preflight":
+        volumes += _check_volumes(site, verb)
+
     return script(
         site,
         verb,
-        inputs=_inputs(site),
-        outputs=[*outputs, output("events", "[]")],
-        volumes=[
-            _tmp_volume(),
-            *([_talos_volume(site)] if remediates else []),
-            *(_notification_volumes(site) if tells else []),
-            *(_check_volumes(site, verb) if acts or evaluates or verb == "preflight" else []),
-        ],
+        inputs=_build_inputs(site),
+        outputs=[*outputs, output("events", default="[]")],
+        volumes=volumes,
         service_account_name=REMEDIATOR if remediates else None,
         retry_strategy=RETRY if retried else None,
-        **more,
+        **script_options,
     )
 
 
-def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Script:
+def script(site: Site, verb: str, inputs: list[Parameter], **script_options: Any) -> Script:
     """Return a Script that runs `python -m guards VERB` in an unprivileged, read-only container."""
     return Script(
         constructor=_GuardsConstructor(),
@@ -129,7 +133,7 @@ def script(site: Site, verb: str, inputs: list[Parameter], **more: Any) -> Scrip
         env=[FieldEnv(name=f"{ENV_PREFIX}NODE_NAME", field_path="spec.nodeName")],
         resources=_resources(site),
         security_context=models.SecurityContext.model_validate(container_context() | {"readOnlyRootFilesystem": True}),
-        **{"name": verb, "volumes": [_tmp_volume()], **more},
+        **{"name": verb, "volumes": [_tmp_volume()], **script_options},
     )
 
 
@@ -142,11 +146,9 @@ def _resources(site: Site) -> Resources:
 
 
 def pod(site: Site) -> dict[str, Any]:
-    """Return the settings shared by all the orchestrator's pods, including a restricted security context and early
-    eviction from a lost Node.
-    """
+    """Return the Hera arguments that all our pods share: scheduling, pull Secrets and a restricted security context."""
     pod_template = site.pod_template
-    tolerated = [
+    user_tolerations = [
         models.Toleration.model_validate(entry.model_dump(by_alias=True)) for entry in pod_template.tolerations
     ]
     return {
@@ -155,7 +157,7 @@ def pod(site: Site) -> dict[str, Any]:
         "pod_priority_class_name": pod_template.priority_class_name,
         "security_context": models.PodSecurityContext.model_validate(pod_context()),
         # A self-managed cluster may be replacing the Node that a step runs on, so leave a lost Node early.
-        "tolerations": [_brief_toleration("not-ready"), _brief_toleration("unreachable"), *tolerated],
+        "tolerations": [_brief_toleration("not-ready"), _brief_toleration("unreachable"), *user_tolerations],
     }
 
 
@@ -181,7 +183,7 @@ def output(name: str, default: str) -> Parameter:
 
 
 def summary() -> Parameter:
-    return output("summary", "no summary: the step ended before it could write one")
+    return output("summary", default="no summary: the step ended before it could write one")
 
 
 def timeline() -> Parameter:
@@ -211,7 +213,7 @@ def stored_timeline() -> Artifact:
     return Artifact(name="report", path=f"{OUTPUTS}/timeline", archive=NoneArchiveStrategy(), optional=True)
 
 
-def _inputs(site: Site) -> list[Parameter]:
+def _build_inputs(site: Site) -> list[Parameter]:
     """Return the input parameters of a step's Argo template.
 
     Every parameter has its value set in the template, not by a calling step. This keeps the step safe if a user submits
@@ -220,14 +222,15 @@ def _inputs(site: Site) -> list[Parameter]:
     run_parameters = {spec.name: f"{{{{workflow.parameters.{spec.name}}}}}" for spec in ASKED}
     values = run_parameters | OWN | ({"contract": ENFORCING_CONTRACT} if site.enforced else {})
     inputs = {name: Parameter(name=name, value=value) for name, value in values.items()}
+
     if settings.are_separate(site):
-        inputs |= {name: _from_settings(name, default) for name, default in settings.fallback_inputs(site).items()}
-    elif filled_in := site_values(site):
-        inputs["siteValues"] = Parameter(name="siteValues", value=filled_in)
+        inputs |= {name: _config_map_input(name, default) for name, default in settings.fallback_inputs(site).items()}
+    elif inline_settings := site_values(site):
+        inputs["siteValues"] = Parameter(name="siteValues", value=inline_settings)
     return [inputs[spec.name] for spec in KNOBS if spec.name in inputs]
 
 
-def _from_settings(key: str, default: str) -> Parameter:
+def _config_map_input(key: str, default: str) -> Parameter:
     """Return a step input parameter that Argo fills from this key of the cluster's settings ConfigMap."""
     name = settings_name("{{workflow.parameters.clusterNamespace}}", "{{workflow.parameters.clusterName}}")
     source = models.ValueFrom(config_map_key_ref=models.ConfigMapKeySelector(name=name, key=key), default=default)
@@ -251,8 +254,9 @@ def _check_volumes(site: Site, verb: str) -> list[SecretVolume]:
     The volumes are optional, so the pod starts even if a Secret is missing. The affected check then fails and reports
     why, and the run can still replace a broken machine.
     """
-    names = checks.secrets(site, of_checks=verb != "preflight")
-    if site.enforced:  # so that heartbeats need no new export after `connect`
+    names = checks.secrets(site, include_checks=verb != "preflight")
+    if site.enforced:
+        # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
         names = sorted({*names, KUBECONFIGS})
     volumes = _secret_volumes("checks", SECRETS_FOLDER, names)
     if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
@@ -280,6 +284,7 @@ def backstop_volumes(
 
 
 def _secret_volumes(prefix: str, folder: str, secrets: Iterable[str]) -> list[SecretVolume]:
+    """Return a volume for each Secret, named PREFIX-1, PREFIX-2 and so on, and mounted at FOLDER/SECRET."""
     return [
         _secret_volume(f"{prefix}-{number}", f"{folder}/{name}", name) for number, name in enumerate(secrets, start=1)
     ]

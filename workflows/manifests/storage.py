@@ -17,30 +17,34 @@ from workflows.site import Site
 from workflows.site.storage_expansion import StorageHook
 
 NOT_AFTER_A_REFUSAL = f"lastRetry.status == 'Error' || asInt(lastRetry.exitCode) != {int(Exit.REFUSED)}"
-"""The Argo retry expression. A step that refuses has already asked again until its time was up.
+"""The Argo expression that retries a storage step after any failure except the exit code REFUSED.
 
-Argo takes the exit code from the main container, so it does retry a refusal of the init container.
+A step refuses only after it has polled the storage system until its own timeout, so a retry would only repeat that
+wait. Argo takes the exit code from the main container, so it does retry a refusal of the init container.
 """
-_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
+_CLUSTER_KEY = "{{inputs.parameters.namespace}}.{{inputs.parameters.cluster}}"
 
 
-def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest:
-    """Return the template of a storage step, whose values arrive in the input parameter `encoded`.
+def template(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
+    """Return the template of a storage step, whose values arrive in the input parameter `values_input`.
 
     Only a step that changes the storage gets the `changer` kubeconfig. If a later step will need it, the step before
     the machine verifies it in an init container, so that a broken kubeconfig is found while the machine still exists.
     """
-    changer = storage_secret(hook.kind)
-    verifies = phase is Phase.BEFORE_MACHINE and hook.later_changes
-    secrets = {"reader": KUBECONFIGS} | ({"changer": changer} if hook.changes or verifies else {})
+    verifies_changer = phase is Phase.BEFORE_MACHINE and hook.later_changes
+    secrets = {"reader": KUBECONFIGS}
+    if hook.changes or verifies_changer:
+        secrets["changer"] = storage_secret(hook.kind)
 
-    def container(verb: str, *mounted: str) -> Manifest:
-        mounts = [{"name": key, "mountPath": f"{SECRETS_FOLDER}/{secrets[key]}", "readOnly": True} for key in mounted]
+    def build_container(verb: str, *volume_names: str) -> Manifest:
+        mounts = [
+            {"name": key, "mountPath": f"{SECRETS_FOLDER}/{secrets[key]}", "readOnly": True} for key in volume_names
+        ]
         return {
             "image": site.image.reference,
             "imagePullPolicy": "IfNotPresent",
             "command": ["python", "-m", "guards.storage", verb],
-            "env": [{"name": VARIABLE, "value": f"{{{{inputs.parameters.{encoded}}}}}"}],
+            "env": [{"name": VARIABLE, "value": f"{{{{inputs.parameters.{values_input}}}}}"}],
             "resources": site.pod_template.resources.model_dump(mode="json", exclude_none=True),
             "securityContext": {
                 "allowPrivilegeEscalation": False,
@@ -50,35 +54,43 @@ def template(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manif
             "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}, *mounts],  # noqa: S108 - in the pod
         }
 
+    main_volumes = ["reader", "changer"] if hook.changes else ["reader"]
     manifest: Manifest = {
-        "inputs": {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", encoded)]},
-        "container": container(phase.value, "reader", *(["changer"] if hook.changes else [])),
+        "inputs": {"parameters": [{"name": name} for name in ("cluster", "namespace", "machine", values_input)]},
+        "container": build_container(phase.value, *main_volumes),
         "volumes": [
             {"name": "tmp", "emptyDir": {"medium": "Memory", "sizeLimit": "16Mi"}},
             *({"name": name, "secret": _cluster_key_source(secret)} for name, secret in secrets.items()),
         ],
     }
-    if verifies:
-        manifest["initContainers"] = [{"name": ACCESS, **container(ACCESS, "reader", "changer")}]
+
+    if verifies_changer:
+        manifest["initContainers"] = [{"name": ACCESS, **build_container(ACCESS, "reader", "changer")}]
     if phase is Phase.BEFORE_MACHINE:
-        manifest["outputs"] = _output("result")
+        manifest["outputs"] = _outputs_section("result")
     if phase is Phase.AFTER_MACHINE:
-        manifest["outputs"] = _output(refusal.OUTPUT)
+        manifest["outputs"] = _outputs_section(refusal.OUTPUT)
     return manifest
 
 
-def trial(site: Site, phase: Phase, hook: StorageHook, encoded: str) -> Manifest:
+def trial(site: Site, phase: Phase, hook: StorageHook, values_input: str) -> Manifest:
     """Return the template of a storage step's trial, which never has the kubeconfig that may change anything."""
-    manifest = template(site, phase, hook.model_copy(update={"changes": False, "later_changes": False}), encoded)
-    manifest["container"]["command"].insert(-1, TRIAL)
+    read_only_hook = hook.model_copy(update={"changes": False, "later_changes": False})
+    manifest = template(site, phase, read_only_hook, values_input)
+    manifest["container"]["command"].insert(-1, TRIAL)  # before the phase, which is the last argument
     account = {"serviceAccountName": hook.account, "automountServiceAccountToken": True}
-    return manifest | {"outputs": _output("result")} | account
+    return manifest | {"outputs": _outputs_section("result")} | account
 
 
-def _output(name: str) -> Manifest:
+def _outputs_section(name: str) -> Manifest:
     return {"parameters": [{"name": name, "valueFrom": {"path": f"{OUTPUTS}/{name}", "default": ""}}]}
 
 
 def _cluster_key_source(secret: str) -> Manifest:
     """Return a volume source with only this cluster's key. It is optional, so that the step can say what is missing."""
-    return {"secretName": secret, "items": [{"key": _KEY, "path": _KEY}], "defaultMode": 0o440, "optional": True}
+    return {
+        "secretName": secret,
+        "items": [{"key": _CLUSTER_KEY, "path": _CLUSTER_KEY}],
+        "defaultMode": 0o440,
+        "optional": True,
+    }

@@ -1,4 +1,7 @@
-"""The Argo template of a rollout step in a user's own Workflow. Its pod runs guards.runner.submitter.run_submit."""
+"""The Argo template of a `rollout()` step in a user's own Workflow.
+
+The step submits a run for a cluster and waits for its result. Its pod runs `guards.runner.submitter.run_submit`.
+"""
 
 import json
 
@@ -22,8 +25,15 @@ def template(site: Site) -> Script:
     """Return the template that all rollout steps of a Workflow share."""
     inputs = [Parameter(name="cluster"), Parameter(name="clusters")]
     inputs += [Parameter(name=spec.name, default="") for spec in ASKED if spec.name not in OF_THE_CLUSTER]
-    inputs += [Parameter(name=name, value=value) for name, value in (steps.OWN | {"node": "{{node.name}}"}).items()]
-    outputs = [steps.output(RUN, ""), steps.output(EXIT_CODE, str(int(Exit.BUG))), steps.output(FINDINGS, "[]")]
+    fixed_inputs = steps.OWN | {"node": "{{node.name}}"}
+    inputs += [Parameter(name=name, value=value) for name, value in fixed_inputs.items()]
+
+    outputs = [
+        steps.output(RUN, default=""),
+        steps.output(EXIT_CODE, default=str(int(Exit.BUG))),
+        steps.output(FINDINGS, default="[]"),
+    ]
+
     # The user's Workflow does not have the pod settings of a run, so they are set on the template.
     pod = steps.pod(site)
     pull_secrets = [{"name": name} for name in pod["image_pull_secrets"] or ()]
@@ -32,7 +42,7 @@ def template(site: Site) -> Script:
         SUBMIT,
         inputs,
         name=TEMPLATE,
-        title=None,
+        title=None,  # the Argo UI shows the name of the user's step
         outputs=outputs,
         retry_strategy=steps.RETRY,
         service_account_name=SUBMITTER,

@@ -13,8 +13,8 @@ from guards.shared.trials import DRILL
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site
 
-_STEPS = ("preflight", *SCOPES, WAIT, DRILL)
-_NAME = "talosctl"
+_PRECONDITION_STEPS = ("preflight", *SCOPES, WAIT, DRILL)
+_SIDECAR_NAME = "talosctl"
 _SIZE_LIMIT = "512Mi"
 """The memory limit and volume size of the talosctl sidecar.
 
@@ -23,36 +23,34 @@ The binary is about 110 MB, and is read into memory whole when it is copied.
 
 
 def image(site: Site) -> str | None:
-    """Return the talosctl sidecar's image, or None if the `talosctl` precondition is off or no cluster in enforce mode
-    uses Talos.
-    """
+    """Return the sidecar's image. None if the `talosctl` precondition is off, or no enforced cluster uses Talos."""
     adapters = filter(None, map(site.adapter_of, site.enforced))
-    wanted = site.preconditions.talosctl
-    return wanted.reference if wanted and any(adapter.uses_talos for adapter in adapters) else None
+    configured_image = site.preconditions.talosctl
+    return configured_image.reference if configured_image and any(adapter.uses_talos for adapter in adapters) else None
 
 
 def with_talosctl(site: Site, template: Manifest) -> Manifest:
-    """Return the WorkflowTemplate with a sidecar that provides `talosctl` added to each step that evaluates
-    preconditions.
-    """
-    if (reference := image(site)) is None:
+    """Return the WorkflowTemplate with the sidecar added to each step that evaluates preconditions."""
+    if (image_reference := image(site)) is None:
         return template
-    steps = [with_sidecar(step, reference) if _needs_talosctl(step) else step for step in template["spec"]["templates"]]
+    steps = [
+        with_sidecar(step, image_reference) if _needs_talosctl(step) else step for step in template["spec"]["templates"]
+    ]
     return template | {"spec": template["spec"] | {"templates": steps}}
 
 
 def _needs_talosctl(step: Manifest) -> bool:
-    return "script" in step and step["script"]["command"][-1] in _STEPS
+    return "script" in step and step["script"]["command"][-1] in _PRECONDITION_STEPS
 
 
-def with_sidecar(step: Manifest, reference: str) -> Manifest:
-    """Return a step's template with the sidecar and the volume that they share. `reference` is the image."""
+def with_sidecar(step: Manifest, image_reference: str) -> Manifest:
+    """Return a step's template with the sidecar, and with the volume that the step and the sidecar share."""
     script = step["script"]
-    mount = {"name": _NAME, "mountPath": TALOSCTL_FOLDER}
+    mount = {"name": _SIDECAR_NAME, "mountPath": TALOSCTL_FOLDER}
     resources = script["resources"]
     sidecar = {
-        "name": _NAME,
-        "image": reference,
+        "name": _SIDECAR_NAME,
+        "image": image_reference,
         "imagePullPolicy": "IfNotPresent",
         # Without a patch, this command writes its input unchanged.
         "command": ["/talosctl", "machineconfig", "patch", "/talosctl", "--output", TALOSCTL],
@@ -66,5 +64,5 @@ def with_sidecar(step: Manifest, reference: str) -> Manifest:
     return step | {
         "script": script | {"volumeMounts": [*script["volumeMounts"], mount]},
         "sidecars": [sidecar],
-        "volumes": [*step["volumes"], {"name": _NAME, "emptyDir": {"sizeLimit": _SIZE_LIMIT}}],
+        "volumes": [*step["volumes"], {"name": _SIDECAR_NAME, "emptyDir": {"sizeLimit": _SIZE_LIMIT}}],
     }

@@ -19,11 +19,11 @@ from workflows.yamls import plain
 WIDTH = 120
 _SHORT_ITEM_WIDTH = 32
 """The width of a list item that shares its line with others."""
-_SETTINGS = frozenset({"image", "resources"})
+_ALWAYS_ALIASED_KEYS = frozenset({"image", "resources"})
 """Keys that are aliased however short they are, so that a change in the config file changes one line."""
-_IN_BLOCKS = _SETTINGS | {"description", "template", "templateRef"}
+_BLOCK_STYLE_KEYS = _ALWAYS_ALIASED_KEYS | {"description", "template", "templateRef"}
 """Keys whose mapping never shares one line: containers, the parameters of a run, and steps."""
-_FLOW_OF_CONTROL = frozenset({"steps", "dag"})
+_NEVER_ALIASED_KEYS = frozenset({"steps", "dag"})
 """Keys below which nothing is aliased, so that the order of a run can be read in place."""
 
 
@@ -45,8 +45,10 @@ def as_text(manifest: Manifest) -> str:
     spec = {key: value for key, value in manifest["spec"].items() if key != "templates"}
     writer = _Writer()
     comments = captions.template_comments(manifest)
+
     lines = [_Line(f"# {sentence}") for sentence in captions.legend(manifest)]
     lines += [*writer.block(head, "", owner=""), _Line("spec:"), *writer.block(spec, "  ", owner="")]
+
     lines.append(_Line("  templates:"))
     for template in manifest["spec"]["templates"]:
         lines.append(_Line(f"  # {comments[template['name']]}"))
@@ -63,53 +65,61 @@ class _Writer:
 
     def __init__(self) -> None:
         # By the JSON of a key and its value: the line that first had them, and the name for its anchor.
-        self._written: dict[str, tuple[_Line, str]] = {}
+        self._first_occurrences: dict[str, tuple[_Line, str]] = {}
         self._anchors: set[str] = set()
 
-    def block(self, part: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
+    def block(self, collection: Manifest | list[Any], indent: str, owner: str) -> list[_Line]:
+        """Return the lines of a mapping or a list in block style."""
         lines = []
-        if isinstance(part, dict):
-            owner = owner and str(part.get("name") or owner)
-            for key, value in part.items():
-                lines += self._entry(key, value, indent, owner)
+        if isinstance(collection, dict):
+            owner = owner and str(collection.get("name") or owner)
+            for key, value in collection.items():
+                lines += self._write_entry(key, value, indent, owner)
         else:
-            for item in part:
-                lines += self._item(item, indent, owner)
+            for item in collection:
+                lines += self._write_item(item, indent, owner)
         return lines
 
-    def _item(self, item: Any, indent: str, owner: str) -> list[_Line]:
+    def _write_item(self, item: Any, indent: str, owner: str) -> list[_Line]:
         line = _Line(f"{indent}-")
-        if _is_collection(item) and not _one_line(item, line.head):
+        if _is_collection(item) and not _try_one_line(item, line.head):
             return _as_item(self.block(item, f"{indent}  ", owner), indent)
         return self._write_value(line, item, indent, owner)
 
-    def _entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
-        line = _Line(f"{indent}{_scalar(key, in_flow=False)}:")
-        owner = "" if key in _FLOW_OF_CONTROL else owner
+    def _write_entry(self, key: str, value: Any, indent: str, owner: str) -> list[_Line]:
+        """Return the lines of a key and its value, or an alias if the same entry has been written before."""
+        line = _Line(f"{indent}{_format_scalar(key, in_flow=False)}:")
+        owner = "" if key in _NEVER_ALIASED_KEYS else owner
         if key == "when" and isinstance(value, str) and (conditions := _fold_condition(value, line.head)):
             return [_Line(line.head, ">-"), *(_Line(f"{indent}  {condition}") for condition in conditions)]
+
         identity = json.dumps([key, value], sort_keys=True)
-        if owner and identity in self._written:
-            return [_Line(line.head, f"*{self._anchor(*self._written[identity])}")]
+        if owner and identity in self._first_occurrences:
+            first_line, anchor_name = self._first_occurrences[identity]
+            return [_Line(line.head, f"*{self._ensure_anchor(first_line, anchor_name)}")]
+
         lines = self._write_value(line, value, indent, owner)
-        if owner and (len(lines) > 1 or key in _SETTINGS):
-            self._written[identity] = line, re.sub(r"[^\w-]", "-", f"{owner}-{key}", flags=re.ASCII)
+        if owner and (len(lines) > 1 or key in _ALWAYS_ALIASED_KEYS):
+            anchor_name = re.sub(r"[^\w-]", "-", f"{owner}-{key}", flags=re.ASCII)
+            self._first_occurrences[identity] = line, anchor_name
         return lines
 
     def _write_value(self, line: _Line, value: Any, indent: str, owner: str) -> list[_Line]:
         """Put the value, or its start, on `line`. Return that line and those below it."""
-        if isinstance(value, str) and _fits_a_block(value):
+        if isinstance(value, str) and _can_be_literal_block(value):
             line.value = "|" if value.endswith("\n") else "|-"
             return [line, *(_Line(text and f"{indent}  {text}") for text in value.splitlines())]
-        line.value = _one_line(value, line.head) if _is_collection(value) else _scalar(value, in_flow=False)
+
+        line.value = _try_one_line(value, line.head) if _is_collection(value) else _format_scalar(value, in_flow=False)
         if line.value:
             return [line]
-        if isinstance(value, list) and all(0 < len(_flow(item)) <= _SHORT_ITEM_WIDTH for item in value):
+
+        if isinstance(value, list) and all(0 < len(_try_flow_style(item)) <= _SHORT_ITEM_WIDTH for item in value):
             line.value = "["
-            return [line, *_rows(value, f"{indent}  ")]
+            return [line, *_wrap_flow_items(value, f"{indent}  ")]
         return [line, *self.block(value, indent if isinstance(value, list) else f"{indent}  ", owner)]
 
-    def _anchor(self, line: _Line, name: str) -> str:
+    def _ensure_anchor(self, line: _Line, name: str) -> str:
         """Return the anchor of an earlier line. If it has none yet, give it `name`, with a number if that is taken."""
         if not line.anchor:
             candidates = chain([name], (f"{name}-{number}" for number in count(2)))
@@ -119,14 +129,15 @@ class _Writer:
 
 
 def _as_item(lines: list[_Line], indent: str) -> list[_Line]:
+    """Turn the lines of a block into a list item, by putting a dash on the first line."""
     lines[0].head = f"{indent}- {lines[0].head.lstrip()}"
     return lines
 
 
-def _rows(items: list[Any], indent: str) -> Iterator[_Line]:
+def _wrap_flow_items(items: list[Any], indent: str) -> Iterator[_Line]:
     """Yield the rest of a flow sequence, with as many items on each line as fit."""
     row = ""
-    for text in map(_flow, items):
+    for text in map(_try_flow_style, items):
         if len(f"{indent}{row}{text},") > WIDTH and row:
             yield _Line(f"{indent}{row.rstrip()}")
             row = ""
@@ -137,47 +148,57 @@ def _rows(items: list[Any], indent: str) -> Iterator[_Line]:
 def _fold_condition(when: str, head: str) -> list[str]:
     """Return a long condition as the lines of a folded scalar, or nothing if it stays on one line."""
     is_foldable = when.isprintable() and when == " ".join(when.split())
-    return re.split(r" (?=&& )", when) if is_foldable and len(f"{head} {when}") > WIDTH and " && " in when else []
+    is_too_long = len(f"{head} {when}") > WIDTH
+    if is_foldable and is_too_long and " && " in when:
+        return re.split(r" (?=&& )", when)
+    return []
 
 
 def _is_collection(value: Any) -> bool:
     return bool(value) and isinstance(value, dict | list)
 
 
-def _one_line(value: Any, head: str) -> str:
+def _try_one_line(value: Any, head: str) -> str:
     """Return a collection in flow style, or "" if it does not fit. A name and its value always stay together."""
-    text = _flow(value)
+    text = _try_flow_style(value)
     is_pair = isinstance(value, dict) and value.keys() == {"name", "value"}
     return text if is_pair or len(f"{head} {text}") <= WIDTH else ""
 
 
-def _flow(value: Any) -> str:
+def _try_flow_style(value: Any) -> str:
     """Return a value in flow style, or "" if it has a part that needs lines of its own."""
     if not _is_collection(value):
-        return "" if isinstance(value, str) and _fits_a_block(value) else _scalar(value, in_flow=True)
+        return "" if isinstance(value, str) and _can_be_literal_block(value) else _format_scalar(value, in_flow=True)
     if isinstance(value, list):
-        items = [_flow(item) for item in value]
+        items = [_try_flow_style(item) for item in value]
         return f"[{', '.join(items)}]" if all(items) else ""
-    entries = {_scalar(key, in_flow=True): _flow(item) for key, item in value.items()}
-    if value.keys() & _IN_BLOCKS or not all(entries.values()):
+
+    entries = {_format_scalar(key, in_flow=True): _try_flow_style(item) for key, item in value.items()}
+    if value.keys() & _BLOCK_STYLE_KEYS or not all(entries.values()):
         return ""
     return "{" + ", ".join(f"{key}: {item}" for key, item in entries.items()) + "}"
 
 
-def _fits_a_block(text: str) -> bool:
+def _can_be_literal_block(text: str) -> bool:
     """Return whether a text of several lines survives as a literal block, also if an editor trims trailing spaces."""
     is_printable = re.sub(r"[\n\t]", "", text).isprintable()
     return "\n" in text and is_printable and not re.search(r"\A\s|[ \t]\n|[ \t]\Z|\n\n\Z", text)
 
 
-def _scalar(value: Any, *, in_flow: bool) -> str:
-    return _text(value, in_flow) if isinstance(value, str) else plain.dump([value])[2:-1]
+def _format_scalar(value: Any, *, in_flow: bool) -> str:
+    return _format_string(value, in_flow) if isinstance(value, str) else _dump_scalar(value)
 
 
 @lru_cache(4096)
-def _text(text: str, in_flow: bool) -> str:
+def _format_string(text: str, in_flow: bool) -> str:
+    """Return a string with the quotes that it needs. `in_flow` says that it stands inside `[...]` or `{...}`."""
     if plain.is_plain(text) and not (in_flow and re.search("[,:]", text)):
         return text
     if '"' in text and text.isprintable():
         return "'" + text.replace("'", "''") + "'"
-    return json.dumps(text) if re.fullmatch(r"[ -~\n]*", text) else plain.dump([text])[2:-1]
+    return json.dumps(text) if re.fullmatch(r"[ -~\n]*", text) else _dump_scalar(text)
+
+
+def _dump_scalar(value: Any) -> str:
+    """Return a scalar as PyYAML writes it in a list, without the leading dash and the line break."""
+    return plain.dump([value])[len("- ") : -1]

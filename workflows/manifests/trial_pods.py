@@ -23,25 +23,29 @@ from workflows.manifests.pod_security import container_context
 from workflows.site import Site
 
 _DROPPED_KEYS = ("name", "retryStrategy", "memoize", "synchronization", "metrics", "outputs")
-"""A trial is not repeated, takes no lock that a hook may need, and stores nothing that a hook may find."""
+"""The fields that a trial omits, so that it is not retried, takes no lock and leaves no cached result."""
 _CODE_KEYS = ("command", "args", "source", "lifecycle", "livenessProbe", "readinessProbe", "startupProbe")
 _PATCHES_CODE = re.compile(r"command|args|lifecycle|Probe|\bimage\b|\{\{")
-_ONLY_IN_A_RUN = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
+"""Matches a `podSpecPatch` that could put a command of the user's back into the pod."""
+_RUN_ONLY_VARIABLES = re.compile(r"\{\{[^}]*\b(retries|lastRetry|workflow\.(status|failures|outputs))\b")
 """Argo variables that a trial lacks. Argo would reject the whole WorkflowTemplate."""
-_INPUT = re.compile(r"\{\{ *inputs\.parameters\.([-\w]+) *\}\}|\{\{ *(?:=|inputs)")
-"""Finds the name of a plainly used input, and no name for any other tag that may use inputs."""
-_PYTHON = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
-_INSTALLS = re.compile(r"sys\.path|addsitedir|\bpip\b")
-_CONDITIONAL = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
+_INPUT_TAG = re.compile(r"\{\{ *inputs\.parameters\.([-\w]+) *\}\}|\{\{ *(?:=|inputs)")
+"""Matches a tag that may read inputs. The group is NAME for `{{inputs.parameters.NAME}}`, and otherwise empty."""
+_PYTHON_COMMAND = re.compile(r"([^ ]*/)?python[\d.]*( -[BIOsSuE]+)*")
+_INSTALLS_MODULES = re.compile(r"sys\.path|addsitedir|\bpip\b")
+_IMPORT_GUARD = re.compile(r"TYPE_CHECKING|version_info|platform|suppress|find_spec")
 
 _VOLUME = "capi-rollout-trial"
-_NO_OP = "/var/run/capi-rollout-trial/nothing"
+_NO_OP_PATH = "/var/run/capi-rollout-trial/nothing"
 _INSTALL_NO_OP = f"""\
 import shutil
 loader = next(line.split()[-1] for line in open("/proc/self/maps") if "/ld-" in line)
-shutil.copy(loader, "{_NO_OP}")
+shutil.copy(loader, "{_NO_OP_PATH}")
 """
-"""Provides a program that runs in any image, also one without a shell: glibc's loader needs no library."""
+"""The script of the init container that provides the no-op program.
+
+The program must run in any image, even without a shell. It is a copy of glibc's loader, which needs no library.
+"""
 MODULES = "CAPI_ROLLOUT_TRIAL_MODULES"
 """The variable with the modules to find. They are not in the program, so that the export has only one copy of it."""
 _FIND_MODULES = f"""\
@@ -70,24 +74,37 @@ if missing:
 """
 
 
-def trial_of(site: Site, hook: Manifest, *, called: bool) -> tuple[Method, Manifest]:
+def trial_of(site: Site, hook: Manifest, *, calls_hook: bool) -> tuple[Method, Manifest]:
     """Return how a hook is tried, and the trial's template without a name. It is empty if there is no trial.
 
-    With `called`, the trial keeps the hook's own command.
+    With `calls_hook`, the trial keeps the hook's own command.
     """
-    method, trial = _build_trial(site, hook, called)
-    return (Method.OPAQUE, {}) if _ONLY_IN_A_RUN.search(json.dumps(trial)) else (method, trial)
+    method, trial = _build_trial(site, hook, calls_hook)
+    if _RUN_ONLY_VARIABLES.search(json.dumps(trial)):
+        return Method.OPAQUE, {}
+    return method, trial
 
 
-def _build_trial(site: Site, hook: Manifest, called: bool) -> tuple[Method, Manifest]:
+def _build_trial(site: Site, hook: Manifest, calls_hook: bool) -> tuple[Method, Manifest]:
     text = json.dumps({key: value for key, value in hook.items() if key not in _DROPPED_KEYS})
     text = re.sub(r"\{\{ *retries *\}\}", "0", text)
     trial: Manifest = json.loads(text)
-    if called:
+
+    if calls_hook:
         results = [output for output in hook.get("outputs", {}).get("parameters", []) if output["name"] == "result"]
         return Method.CALLED, trial | ({"outputs": {"parameters": deepcopy(results)}} if results else {})
-    if not trial.keys() & {"script", "container", "containerSet"} or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
+
+    has_container = trial.keys() & {"script", "container", "containerSet"}
+    if not has_container or _PATCHES_CODE.search(hook.get("podSpecPatch", "")):
         return Method.OPAQUE, {}
+
+    method = _disable_user_code(site, trial)
+    _drop_unused_values(trial)
+    return method, trial
+
+
+def _disable_user_code(site: Site, trial: Manifest) -> Method:
+    """Change the template in place so that no container runs the user's code, and return the trial's method."""
     idle_containers = [*trial.get("initContainers", []), *trial.get("sidecars", [])]
     if (modules := _required_modules(trial)) is not None:
         script = {key: value for key, value in trial["script"].items() if key not in _CODE_KEYS}
@@ -98,11 +115,11 @@ def _build_trial(site: Site, hook: Manifest, called: bool) -> tuple[Method, Mani
         idle_containers += trial["containerSet"]["containers"]
     else:
         idle_containers.append(trial.get("script") or trial["container"])
+
     if idle_containers:
         _replace_commands(site, trial, idle_containers)
     trial.get("script", {}).setdefault("source", "# not run")
-    _drop_unused_values(trial)
-    return Method.STARTED if modules is None else Method.IMPORTS, trial
+    return Method.STARTED if modules is None else Method.IMPORTS
 
 
 def _drop_unused_values(trial: Manifest) -> None:
@@ -113,11 +130,16 @@ def _drop_unused_values(trial: Manifest) -> None:
     main = trial.get("container") or trial.get("script", {})
     if "env" in main and "$(" not in json.dumps(trial):
         main["env"] = [variable for variable in main["env"] if not _carries_hook_value(variable)]
-    used = _INPUT.findall(json.dumps(trial))
+
+    used_inputs = _INPUT_TAG.findall(json.dumps(trial))
     # An empty name stands for an expression that may read any input, so all inputs must stay then.
-    if all(used) and (declared := trial.get("inputs", {}).get("parameters")):
-        kept = [parameter for parameter in declared if parameter.keys() != {"name"} or parameter["name"] in used]
-        trial["inputs"]["parameters"] = kept
+    if all(used_inputs) and (declared := trial.get("inputs", {}).get("parameters")):
+        remaining_inputs = [
+            parameter for parameter in declared if parameter.keys() != {"name"} or parameter["name"] in used_inputs
+        ]
+        trial["inputs"]["parameters"] = remaining_inputs
+
+    # Remove the sections that are now empty.
     for owner, key in ((main, "env"), (trial.get("inputs", {}), "parameters"), (trial, "inputs")):
         if not owner.get(key):
             owner.pop(key, None)
@@ -139,12 +161,13 @@ def secret_keys(template: Manifest) -> tuple[tuple[str, str], ...]:
 
 def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -> None:
     """Make these containers run the no-op program, and add the init container that puts it on a shared volume."""
-    mount = {"name": _VOLUME, "mountPath": _NO_OP.rpartition("/")[0]}
+    mount = {"name": _VOLUME, "mountPath": _NO_OP_PATH.rpartition("/")[0]}
     for container in containers:
         for key in (*_CODE_KEYS, "restartPolicy", "mirrorVolumeMounts"):  # a mirror would repeat the new mount
             container.pop(key, None)
-        container["command"] = [_NO_OP, "--version"]
+        container["command"] = [_NO_OP_PATH, "--version"]
         container["volumeMounts"] = [*container.get("volumeMounts", []), dict(mount)]
+
     installer = {
         "name": _VOLUME,
         "image": site.image.reference,
@@ -159,18 +182,22 @@ def _replace_commands(site: Site, trial: Manifest, containers: list[Manifest]) -
 
 
 def _required_modules(template: Manifest) -> list[str] | None:
-    """Return the modules that a Python script needs. None if it is not one, or may get some only when it runs."""
+    """Return the modules that a Python script needs.
+
+    Return None if the template is not a plain Python script, or if the pod may install further modules when it
+    runs.
+    """
     script = template.get("script", {})
-    plain = _PYTHON.fullmatch(" ".join(script.get("command", []))) and not script.get("args")
-    if not plain or "initContainers" in template or _INSTALLS.search(script.get("source", "")):
+    is_plain_python = _PYTHON_COMMAND.fullmatch(" ".join(script.get("command", []))) and not script.get("args")
+    if not is_plain_python or "initContainers" in template or _INSTALLS_MODULES.search(script.get("source", "")):
         return None
     try:
-        return sorted(set(_imports(ast.parse(script.get("source", "")))))
+        return sorted(set(_unguarded_imports(ast.parse(script.get("source", "")))))
     except (SyntaxError, ValueError):
         return None
 
 
-def _imports(node: ast.AST) -> Iterator[str]:
+def _unguarded_imports(node: ast.AST) -> Iterator[str]:
     """Yield the imported modules, except those whose absence the code expects."""
     match node:
         case ast.Import():
@@ -179,13 +206,13 @@ def _imports(node: ast.AST) -> Iterator[str]:
             yield from (module if alias.name == "*" else f"{module}.{alias.name}" for alias in node.names)
         case ast.Try() if any(map(_catches_import_errors, node.handlers)):
             pass
-        case ast.If() if _CONDITIONAL.search(ast.unparse(node.test)):
+        case ast.If() if _IMPORT_GUARD.search(ast.unparse(node.test)):
             pass
-        case ast.With() if any(_CONDITIONAL.search(ast.unparse(item)) for item in node.items):
+        case ast.With() if any(_IMPORT_GUARD.search(ast.unparse(item)) for item in node.items):
             pass
         case _:
             for child in ast.iter_child_nodes(node):
-                yield from _imports(child)
+                yield from _unguarded_imports(child)
 
 
 def _catches_import_errors(handler: ast.ExceptHandler) -> bool:

@@ -16,11 +16,14 @@ from guards.shared.files import read_limited
 from guards.shared.text import did_you_mean, printable
 from workflows.manifests.hook_source import Unusable
 
-_IMPORTING = RLock()
+_USER_CODE_LOCK = RLock()
 
 
 class UserFiles:
-    """The user's Python files in one folder, each imported only once. `image` is Hera's default in them."""
+    """The user's Python files in one folder, each imported only once.
+
+    While their code runs, Hera's default image is `image`.
+    """
 
     def __init__(self, folder: Path, image: str) -> None:
         self._folder = folder
@@ -30,16 +33,16 @@ class UserFiles:
     def attribute(self, location: str) -> Any:
         """Return what `FILE:ATTRIBUTE` names. Raises Unusable."""
         file, _, name = location.rpartition(":")
-        known = vars(self._module(file))
-        if name not in known:
-            hint = did_you_mean(name, list(known))
+        attributes = vars(self._load_module(file))
+        if name not in attributes:
+            hint = did_you_mean(name, list(attributes))
             raise Unusable(f"{file} defines no {name}{hint}".rstrip("?"), "correct the name after the colon")
-        return known[name]
+        return attributes[name]
 
     def call(self, location: str, argument: object) -> object:
         """Call the function `FILE:ATTRIBUTE` in the surroundings in which its file is imported. Raises Unusable."""
         function = self.attribute(location)
-        module = self._module(location.rpartition(":")[0])
+        module = self._load_module(location.rpartition(":")[0])
         try:
             with _user_environment(module, self._image):
                 return function(argument)
@@ -49,7 +52,7 @@ class UserFiles:
                 f"{where} raised {type(error).__name__}: {printable(str(error), 400)}", "fix the function"
             ) from error
 
-    def _module(self, file: str) -> ModuleType:
+    def _load_module(self, file: str) -> ModuleType:
         path = (self._folder / file).absolute()
         if path not in self._modules:
             self._modules[path] = _import_file(path, self._image)
@@ -57,11 +60,13 @@ class UserFiles:
 
 
 def _import_file(path: Path, image: str) -> ModuleType:
+    """Execute a Python file and return it as a module. Raises Unusable, with the line that failed."""
     try:
         source = read_limited(path)
     except OSError as error:
         advice = "correct the path, which is relative to the config file"
         raise Unusable(f"{path} cannot be read ({error.strerror})", advice) from error
+
     module = ModuleType(f"capi_rollout_hook_{path.stem}")
     module.__file__ = str(path)
     linecache.cache.pop(str(path), None)
@@ -89,39 +94,41 @@ def _error_location(error: BaseException, path: Path) -> str:
 def _user_environment(module: ModuleType, image: str) -> Iterator[None]:
     """Set up the process-wide state in which user code runs, for one thread at a time. Its output goes to stderr."""
     folder = Path(str(module.__file__)).parent
-    with _IMPORTING, _fresh_hera(image), _as_a_script(module, folder), redirect_stdout(sys.stderr):
+    with _USER_CODE_LOCK, _fresh_hera_config(image), _sibling_imports(module, folder), redirect_stdout(sys.stderr):
         yield
 
 
 @contextmanager
-def _fresh_hera(image: str) -> Iterator[None]:
+def _fresh_hera_config(image: str) -> Iterator[None]:
     """Give a hook file a fresh Hera `global_config` while it is imported, and restore the caller's afterwards."""
-    before = vars(global_config)
+    saved_config = vars(global_config)
     global_config.__dict__ = vars(type(global_config)())
     global_config.image = image
     try:
         yield
     finally:
-        global_config.__dict__ = before
+        global_config.__dict__ = saved_config
 
 
 @contextmanager
-def _as_a_script(module: ModuleType, folder: Path) -> Iterator[None]:
-    """Let the hook file import sibling modules, and unload them afterwards, because another folder may use the same
-    names.
+def _sibling_imports(module: ModuleType, folder: Path) -> Iterator[None]:
+    """Let the user's file import the modules beside it.
+
+    They are unloaded afterwards, because another folder may have modules with the same names.
     """
-    path = list(sys.path)
-    loaded = set(sys.modules)
-    no_bytecode = sys.dont_write_bytecode
+    saved_path = list(sys.path)
+    saved_modules = set(sys.modules)
+    saved_bytecode_flag = sys.dont_write_bytecode
+
     sys.path.insert(0, str(folder))
     sys.modules[module.__name__] = module
     sys.dont_write_bytecode = True
     try:
         yield
     finally:
-        sys.path[:] = path
-        sys.dont_write_bytecode = no_bytecode
-        for name in set(sys.modules) - loaded:
+        sys.path[:] = saved_path
+        sys.dont_write_bytecode = saved_bytecode_flag
+        for name in set(sys.modules) - saved_modules:
             file = Path(getattr(sys.modules[name], "__file__", None) or "")
             if file.parent == folder or file.is_relative_to(folder / name.partition(".")[0]):
                 del sys.modules[name]

@@ -14,8 +14,8 @@ BUGS = (
     Bug(
         "w-workers-with-the-control-plane",
         HOMELAB,
-        '_metadata(cluster, pool.name, "-1")',
-        '_metadata(cluster, pool.name, "0")',
+        '_metadata(cluster, pool.name, wave="-1")',
+        '_metadata(cluster, pool.name, wave="0")',
         V + "test_argo_cd_sync_waves_apply_the_control_plane_after_the_workers",
     ),
     Bug(

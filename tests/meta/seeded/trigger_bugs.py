@@ -80,7 +80,7 @@ BUGS = (
     Bug("source-everything", ACCESS, 'VERBS = ("list", "watch")', "VERBS = READ", LITTLE),
     Bug("backstop-watches", ACCESS, 'VERBS = ("get", "list")', "VERBS = READ", LITTLE),
     Bug("backstop-deletes", ACCESS, '("get", "list", "create")', '("get", "list", "create", "delete")', LITTLE),
-    Bug("backstop-shared", RBAC, "permits), (BACKSTOP,)", "permits), (BACKSTOP, SENSOR)",
+    Bug("backstop-shared", RBAC, "permits), accounts=(BACKSTOP,)", "permits), accounts=(BACKSTOP, SENSOR)",
         R + "test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_required_permissions"),
     Bug("backstop-borrowed-account", BACKSTOP, "service_account_name=BACKSTOP", 'service_account_name="capi-rollout-runner"',
         B + "test_backstop_uses_its_own_service_account"),

@@ -64,7 +64,7 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
 )
 def test_the_volume_preconditions_get_the_read_only_kubeconfig_and_no_role(tmp_path, key, probes):
     site = load(written(tmp_path, site=ENFORCE + key))
-    assert (received(build(site)).preconditions, secrets(site, of_checks=False)) == (probes, [KUBECONFIGS])
+    assert (received(build(site)).preconditions, secrets(site, include_checks=False)) == (probes, [KUBECONFIGS])
     assert "templates" not in repr(granted(tmp_path, ENFORCE + key) - granted(tmp_path, ENFORCE))
 
 

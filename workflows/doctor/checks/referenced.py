@@ -10,7 +10,7 @@ from guards.kube.ports import Object
 from workflows.doctor.expected import HookTemplate, references
 from workflows.doctor.facts import Facts
 from workflows.doctor.rows import Row, bad, good, unknown
-from workflows.manifests.hooks import accounts_in
+from workflows.manifests.hook_template import accounts_in
 from workflows.site.hooks import RESERVED_ACCOUNTS
 
 

@@ -1,4 +1,8 @@
-"""The CEL expressions of the gate's admission policy that differ between the clusters of a namespace."""
+"""The CEL expressions of the gate's admission policy that differ between the clusters of a namespace.
+
+All clusters of a namespace share one policy, but they can have different control-plane providers and exempt pools.
+The expressions therefore test `variables.cluster`, the name of the cluster that a request belongs to.
+"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -30,13 +34,13 @@ class GatedDelete:
     remediates_itself: bool
     """Whether the provider also deletes the Machines that a MachineHealthCheck finds unhealthy."""
 
-    def expression(self, clusters: str) -> str:
+    def expression(self, cluster_selector: str) -> str:
         """Return a CEL expression that matches the provider's DELETE of a Machine in a rollout or a scale-down.
 
-        `clusters` is the CEL condition that selects the clusters with this provider.
+        `cluster_selector` is the CEL condition that selects the clusters with this provider.
         """
         clauses = [
-            clusters,
+            cluster_selector,
             f"request.userInfo.username == 'system:serviceaccount:{self.service_account.replace('/', ':')}'",
             # When the whole control plane is deleted, the provider first removes its pre-terminate hook.
             f"'{self.hook}' in oldObject.metadata.?annotations.orValue({{}})",
@@ -48,10 +52,13 @@ class GatedDelete:
 
 def provider_deletes(deletes: Iterable[GatedDelete], clusters: Sequence[str]) -> str:
     """Return a CEL expression that matches a gated DELETE in any cluster. Equal providers share one clause."""
-    clusters_by_gate: dict[GatedDelete, list[str]] = {}
+    clusters_by_provider: dict[GatedDelete, list[str]] = {}
     for delete in deletes:
-        clusters_by_gate.setdefault(replace(delete, cluster=""), []).append(delete.cluster)
-    return "\n|| ".join(gate.expression(is_one_of(names, clusters)) for gate, names in clusters_by_gate.items())
+        provider = replace(delete, cluster="")  # without the cluster's name, equal providers compare equal
+        clusters_by_provider.setdefault(provider, []).append(delete.cluster)
+
+    clauses = [provider.expression(is_one_of(names, clusters)) for provider, names in clusters_by_provider.items()]
+    return "\n|| ".join(clauses)
 
 
 def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
@@ -61,8 +68,8 @@ def is_one_of(names: Collection[str], clusters: Sequence[str]) -> str:
     expression instead excludes the remaining clusters, which is shorter.
     """
     if len(names) > max(SPELLED_OUT, len(clusters) / 2):
-        others = sorted(set(clusters) - set(names))
-        return f"!({is_one_of(others, clusters)})" if others else "true"
+        excluded = sorted(set(clusters) - set(names))
+        return f"!({is_one_of(excluded, clusters)})" if excluded else "true"
     return "variables.cluster in [{}]".format(", ".join(f"'{name}'" for name in names))
 
 
@@ -71,12 +78,12 @@ def or_exempt(pools: Sequence[str]) -> str:
 
     Each pool is given as CLUSTER/control-plane or CLUSTER/workers/NAME.
     """
-    listed = "[{}]".format(", ".join(f"'{pool}'" for pool in pools))
+    pool_list = "[{}]".format(", ".join(f"'{pool}'" for pool in pools))
     return f"""\
 // Exempt pools are always open. Workers are held at their MachineSet, so a Machine stands for the control plane.
 || (request.kind.kind == 'Machine' ? ['control-plane']
   : variables.pools.map(pool, pool.replace('MachineDeployment/', 'workers/')))
-  .exists(pool, (variables.cluster + '/' + pool) in {listed})"""
+  .exists(pool, (variables.cluster + '/' + pool) in {pool_list})"""
 
 
 def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) -> str:
@@ -89,10 +96,11 @@ def starts_update(control_planes: Mapping[str, str], clusters: Sequence[str]) ->
     default_kind = ""
     if len(clusters) > SPELLED_OUT:
         default_kind = Counter(kinds.values()).most_common(1)[0][0]
+
     entries = ", ".join(f"'{cluster}': '{kind}/'" for cluster, kind in kinds.items() if kind != default_kind)
-    owner = f"{{{entries}}}[?variables.cluster].orValue('{default_kind}/')" if entries else f"'{default_kind}/'"
+    owner_prefix = f"{{{entries}}}[?variables.cluster].orValue('{default_kind}/')" if entries else f"'{default_kind}/'"
     return f"""\
 // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
-variables.pools.exists(pool, pool.startsWith({owner}))
+variables.pools.exists(pool, pool.startsWith({owner_prefix}))
 && object.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()
 && !oldObject.metadata.?annotations[?'{UPDATE_IN_PROGRESS}'].hasValue()"""

@@ -1,7 +1,11 @@
 """The admission policy of `protect: strict` that rejects deleting a Cluster that has machines.
 
-It is a policy of its own, because a Cluster need not have its name in a label. It has no parameter: the override is an
-annotation on the Cluster, so it works without the RolloutPermit, releases no held pool, and goes with the Cluster.
+The gate's policy selects objects by the cluster-name label. A Cluster need not have that label, so it gets a
+separate policy.
+
+To allow a deletion, the operator annotates the Cluster. Unlike an override in the RolloutPermit, the annotation
+works if the RolloutPermit is missing, does not open the gate for any pool, and disappears together with the
+Cluster.
 """
 
 from collections.abc import Sequence
@@ -13,14 +17,17 @@ from workflows.manifests.admission.protection import FOR_MOVE
 from workflows.manifests.metadata import Manifest
 
 ALLOWED = f"{MARK}allow-deletion"
-"""The annotation that admits a Cluster's deletion. Its value is the UID, so a copy admits nothing."""
+"""The annotation that allows a Cluster's deletion.
 
-_EMPTY = """\
+Its value must be the Cluster's UID, so the annotation has no effect if it is copied to another Cluster.
+"""
+
+_HAS_NO_MACHINES = """\
 // At v1beta1 the counts are below status.v1beta2. A control plane without a count may have machines.
 [oldObject.?status.?v1beta2.orValue(oldObject.?status.orValue({}))].all(status,
   status.?workers.?replicas.orValue(0) == 0 && status.?controlPlane.?replicas.orValue(
     oldObject.?spec.?controlPlaneRef.hasValue() || oldObject.?spec.?topology.hasValue() ? 1 : 0) == 0)"""
-_ADMITTED = f"""\
+_MAY_BE_DELETED = f"""\
 variables.empty || oldObject.metadata.?annotations[?'{FOR_MOVE}'].hasValue()
 || oldObject.metadata.?annotations[?'{ALLOWED}'].orValue('') == oldObject.metadata.uid"""
 
@@ -40,19 +47,21 @@ def allow_command(namespace: str, cluster: str, uid: str = "") -> str:
 
 def spec(namespace: str, clusters: Sequence[str]) -> Manifest:
     """Return the spec of the policy for these Clusters."""
+    # The message is a CEL string, and `' + EXPRESSION + '` inserts a value into it. It ends with the UID.
     cluster = "' + oldObject.metadata.name + '"
-    command = allow_command(namespace, cluster, "' + oldObject.metadata.uid")
+    command = allow_command(namespace, cluster, uid="' + oldObject.metadata.uid")
     cause = f"deleting Cluster {cluster} removes all its machines at once"
-    # `resourceNames` would miss the DELETE of a collection, which has no name.
-    listed = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
-    rules = [policy.rule("DELETE", CAPI, CLUSTER.plural)]
     message = f"'protected by capi-rollout: {cause}. To allow it: {command}"
+
+    # A condition selects the Clusters, because `resourceNames` would miss a request that deletes a whole collection.
+    is_protected = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
+    rules = [policy.rule("DELETE", CAPI, CLUSTER.plural)]
     return {
         "failurePolicy": "Fail",
-        "matchConstraints": policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": rules},
-        "matchConditions": [{"name": "protected", "expression": listed}],
-        "variables": [{"name": "empty", "expression": _EMPTY}],
-        "validations": [{"expression": _ADMITTED, "messageExpression": message, "reason": "Forbidden"}],
+        "matchConstraints": policy.match(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules},
+        "matchConditions": [{"name": "protected", "expression": is_protected}],
+        "variables": [{"name": "empty", "expression": _HAS_NO_MACHINES}],
+        "validations": [{"expression": _MAY_BE_DELETED, "messageExpression": message, "reason": "Forbidden"}],
     }
 
 

@@ -16,7 +16,7 @@ from workflows.manifests.admission.policy import submit_command
 from workflows.manifests.argocd import CHECKS, CONTROL_PLANE_HEALTH
 from workflows.site import Site, strict
 
-_PERMIT = """\
+_PERMIT_HEALTH = """\
 local status = obj.status or {}
 local message = "no run has reported yet"
 if status.message ~= nil and status.message ~= "" then
@@ -59,10 +59,10 @@ return result
 """
 """Lua that appends a hint to the result of `check()`. Its placeholders are the hint and when to show it."""
 _ROLLING_OUT = 'conditions.RollingOut == "True"'
-_SURPLUS = "(status.replicas or 0) > (obj.spec.replicas or 1)"
-_PENDING = {
+_HAS_SURPLUS = "(status.replicas or 0) > (obj.spec.replicas or 1)"
+_HAS_PENDING_REMOVALS = {
     MACHINE_DEPLOYMENT: _ROLLING_OUT,
-    TALOS_CONTROL_PLANE: f'conditions.MachinesSpecUpToDate == "False" or {_SURPLUS}',
+    TALOS_CONTROL_PLANE: f'conditions.MachinesSpecUpToDate == "False" or {_HAS_SURPLUS}',
 }
 """A Lua condition for each pool kind that is true while the pool still has machines to remove."""
 
@@ -78,8 +78,9 @@ LISTED = 50
 With more clusters, all share one generic message, because all of Argo CD's settings must fit into the ConfigMap
 argocd-cm.
 """
-_CLUSTER = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
-_LOOKUP = f"hints[{_CLUSTER}]"
+_CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
+"""The Lua expression for NAMESPACE/NAME of the cluster that the checked object belongs to."""
+_HINT_LOOKUP = f"hints[{_CLUSTER_KEY}]"
 
 
 def checks(site: Site) -> dict[Kind, str]:
@@ -89,11 +90,13 @@ def checks(site: Site) -> dict[Kind, str]:
     object that it checks.
     """
     adapters = filter(None, map(site.adapter_of, site.clusters))
-    others = {KINDS[adapter.kind.name] for adapter in adapters if adapter.kind.name != TALOS_CONTROL_PLANE.name}
-    by_kind = CHECKS | dict.fromkeys(sorted(others, key=str), CONTROL_PLANE_HEALTH)
+    other_kinds = {KINDS[adapter.kind.name] for adapter in adapters if adapter.kind.name != TALOS_CONTROL_PLANE.name}
+    by_kind = CHECKS | dict.fromkeys(sorted(other_kinds, key=str), CONTROL_PLANE_HEALTH)
     if not site.enforced:
         return by_kind
-    return {kind: _with_hints(site, kind, check) for kind, check in by_kind.items()} | {ROLLOUT_PERMIT: _PERMIT}
+
+    pool_checks = {kind: _with_hints(site, kind, check) for kind, check in by_kind.items()}
+    return pool_checks | {ROLLOUT_PERMIT: _PERMIT_HEALTH}
 
 
 def _with_hints(site: Site, kind: Kind, check: str) -> str:
@@ -104,22 +107,29 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
     """
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
     definitions = f"local function check()\n{indent(check, '  ')}end\n"
-    pending = _PENDING.get(kind, f"{_ROLLING_OUT} or {_SURPLUS}")
-    if scope is Scope.WORKERS and (held := _held_pools_table(site)):
-        definitions += held
-        pending = f"{pending} or {_SURPLUS} and is_held(held[{_CLUSTER}] or held.any, obj.metadata.name)"
-    if exempt := _exempt_pool_entries(site, scope):
-        definitions += f"local exempt = {{\n{exempt}}}\n"
+    pending = _HAS_PENDING_REMOVALS.get(kind, f"{_ROLLING_OUT} or {_HAS_SURPLUS}")
+
+    # With `protect: strict`, the gate also holds the surplus machines of some pools in a scale-down.
+    if scope is Scope.WORKERS and (held_table := _held_pools_table(site)):
+        definitions += held_table
+        pending = f"{pending} or {_HAS_SURPLUS} and is_held(held[{_CLUSTER_KEY}] or held.any, obj.metadata.name)"
+
+    if exempt_entries := _exempt_pool_entries(site, scope):
+        definitions += f"local exempt = {{\n{exempt_entries}}}\n"
         name = "obj.metadata.name" if scope is Scope.WORKERS else '""'
-        pending = f'not exempt[{_CLUSTER} .. "/" .. {name}] and ({pending})'
+        pending = f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({pending})'
+
     if len(site.enforced) > LISTED:
-        hint = _hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
-        return definitions + _ADD_HINT % (f'cluster and "If this cluster is in enforce mode: {hint}"', pending)
+        # `" .. EXPRESSION .. "` inserts a value into a Lua string.
+        hint = _format_hint(site, '" .. (obj.metadata.namespace or "") .. "', '" .. cluster .. "', scope)
+        generic_hint = f'cluster and "If this cluster is in enforce mode: {hint}"'
+        return definitions + _ADD_HINT % (generic_hint, pending)
+
     hints = ""
     for cluster in site.enforced:
-        hint = _hint(site, cluster.namespace, cluster.name, scope)
+        hint = _format_hint(site, cluster.namespace, cluster.name, scope)
         hints += f'  ["{cluster.namespace}/{cluster.name}"] = {json.dumps(hint)},\n'
-    return f"local hints = {{\n{hints}}}\n{definitions}{_ADD_HINT % (_LOOKUP, pending)}"
+    return f"local hints = {{\n{hints}}}\n{definitions}{_ADD_HINT % (_HINT_LOOKUP, pending)}"
 
 
 def _held_pools_table(site: Site) -> str:
@@ -129,6 +139,7 @@ def _held_pools_table(site: Site) -> str:
         return ""
     if len(site.enforced) > LISTED:
         by_cluster = {"any": HeldPools(("*",))}
+
     rows = ""
     for key, pools in by_cluster.items():
         if pools:
@@ -152,7 +163,7 @@ def _exempt_pool_entries(site: Site, scope: Scope) -> str:
     return "".join(f'  ["{key}"] = true,\n' for key in keys)
 
 
-def _hint(site: Site, namespace: str, cluster: str, scope: Scope) -> str:
+def _format_hint(site: Site, namespace: str, cluster: str, scope: Scope) -> str:
     return (
         "Each machine is held until a run permits its removal, control plane first; "
         f"the run names the next one in {ROLLOUT_PERMIT.name} {permit_name(cluster)}. "

@@ -2,8 +2,9 @@
 
 Kubernetes deletes a Namespace's Machines directly, so the protection of their Cluster and pools does not keep them.
 
-The policy's parameters are the Namespace's Machines. Each of them rejects the deletion, and without any the binding
-admits it. No run has to keep a count up to date, and the RolloutPermit may already be gone.
+The binding passes the Namespace's Machines to the policy as parameters, so the API server evaluates the policy once for
+each Machine. Every evaluation rejects the deletion. If there is no Machine, the binding allows it. The policy therefore
+needs neither a count of machines nor the RolloutPermit, which may already be gone.
 """
 
 from guards.kube.access import CLUSTER, MACHINE
@@ -24,7 +25,7 @@ def name(namespace: str) -> str:
 
 def spec(namespace: str) -> Manifest:
     """Return the spec of the policy. It has no effect on other Namespaces, even if Cluster API's CRDs are missing."""
-    cluster = "' + params.spec.clusterName + '"
+    cluster = "' + params.spec.clusterName + '"  # inserts the Cluster's name into the CEL string
     message = (
         f"'protected by capi-rollout: Namespace {namespace} has machines of Cluster {cluster}, and deleting it removes "
         "them all at once. To tear the cluster down, delete it first and wait until its machines are gone: "
@@ -34,7 +35,7 @@ def spec(namespace: str) -> Manifest:
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": f"{MACHINE.group}/{MACHINE.versions[0]}", "kind": MACHINE.name},
-        "matchConstraints": policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": [rule]},
+        "matchConstraints": policy.match(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": [rule]},
         "validations": [{"expression": _TERMINATING, "messageExpression": message, "reason": "Forbidden"}],
     }
 

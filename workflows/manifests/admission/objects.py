@@ -24,9 +24,9 @@ _PERMIT_WAVE = -5
 _POLICY_WAVE = -4
 _BINDING_WAVE = -3
 
-_ADMISSION = "admissionregistration.k8s.io/v1"
-_POLICY = "ValidatingAdmissionPolicy"
-_BINDING = "ValidatingAdmissionPolicyBinding"
+_ADMISSION_API_VERSION = "admissionregistration.k8s.io/v1"
+_POLICY_KIND = "ValidatingAdmissionPolicy"
+_BINDING_KIND = "ValidatingAdmissionPolicyBinding"
 _SYNC_OPTIONS = "argocd.argoproj.io/sync-options"
 _NEVER_PRUNED = {
     _SYNC_OPTIONS: "Prune=false,Delete=false",
@@ -40,9 +40,10 @@ def files(site: Site) -> dict[str, list[Manifest]]:
     """Return the admission gate's manifests, keyed by file name. Empty if no cluster is in enforce mode."""
     if not site.enforced:
         return {}
+
     gated_namespaces = dict.fromkeys(cluster.namespace for cluster in site.enforced)
-    policies = [_policy(site, namespace) for namespace in gated_namespaces]
-    policies += map(_binding, site.enforced)
+    policies = [_gate_policy(site, namespace) for namespace in gated_namespaces]
+    policies += map(_gate_binding, site.enforced)
     for namespace in gated_namespaces:
         policies += protecting(site, namespace)
     return {
@@ -58,8 +59,8 @@ def definition() -> Manifest:
     It deliberately has no clusterctl label. That label would make `clusterctl move` delete RolloutPermits that the
     admission policy still needs.
     """
-    head = _metadata(crd.NAME, _CRD_WAVE, _NEVER_PRUNED)
-    return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", head, spec=crd.spec())
+    metadata = _metadata(crd.NAME, _CRD_WAVE, _NEVER_PRUNED)
+    return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", metadata, spec=crd.spec())
 
 
 def permit(site: Site, cluster: Cluster) -> Manifest:
@@ -67,17 +68,19 @@ def permit(site: Site, cluster: Cluster) -> Manifest:
 
     With `protect`, its metadata also holds the limits of a scale-down, and the exempt and the held pools.
     """
-    head = _metadata(permit_name(cluster.name), _PERMIT_WAVE, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
-    head |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
+    metadata = _metadata(permit_name(cluster.name), _PERMIT_WAVE, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
+    metadata |= {"namespace": cluster.namespace, "labels": PART_OF | {CLUSTER_LABEL: cluster.name}}
+
     if site.protects(cluster):
-        head["labels"][protection.BUDGET_LABEL] = str(strict.budget(site, cluster))
+        metadata["labels"][protection.BUDGET_LABEL] = str(strict.budget(site, cluster))
         if cluster.exempt.keys:
-            head["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
+            metadata["annotations"][protection.EXEMPT_ANNOTATION] = ",".join(cluster.exempt.keys)
+
     if site.is_strict(cluster):
-        head["labels"][STEP_LABEL] = str(strict.step(site, cluster))
-        if held := strict.held_pools(site, cluster):
-            head["annotations"][HELD_ANNOTATION] = str(held)
-    return manifest(policy.PERMIT_API, ROLLOUT_PERMIT.name, head)
+        metadata["labels"][STEP_LABEL] = str(strict.step(site, cluster))
+        if held_pools := strict.held_pools(site, cluster):
+            metadata["annotations"][HELD_ANNOTATION] = str(held_pools)
+    return manifest(policy.PERMIT_API, ROLLOUT_PERMIT.name, metadata)
 
 
 def _holds_scale_downs(site: Site, namespace: str) -> bool:
@@ -89,40 +92,59 @@ def protecting(site: Site, namespace: str) -> list[Manifest]:
     clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.protects(cluster)]
     if not clusters:
         return []
+
     run_namespace = site.argo.namespace
+    holds_scale_downs = _holds_scale_downs(site, namespace)
+    pool_policy = protection.spec(
+        run_namespace, namespace, clusters, site.cluster_api_user, holds_scale_downs=holds_scale_downs
+    )
+    policies = {protection.policy_name(namespace): pool_policy}
+    bindings = {}
+    for name in clusters:
+        bindings[protection.binding_name(namespace, name)] = protection.binding_spec(namespace, name)
+
     scale_name = protection.scale_name(namespace)
-    holds = _holds_scale_downs(site, namespace)
-    core = site.cluster_api_user
-    policies = {
-        protection.policy_name(namespace): protection.spec(run_namespace, namespace, clusters, core, holds=holds),
-        scale_name: protection.scale_spec(run_namespace, namespace, holds=holds),
-    }
-    bindings = {protection.binding_name(namespace, name): protection.binding_spec(namespace, name) for name in clusters}
+    policies[scale_name] = protection.scale_spec(run_namespace, namespace, holds_scale_downs=holds_scale_downs)
     bindings[scale_name] = protection.scale_binding_spec(namespace)
-    if strict_clusters := [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]:
+
+    # `protect: strict` also rejects the deletion of a Cluster or of its Namespace.
+    strict_clusters = [cluster.name for cluster in site.clusters_in(namespace) if site.is_strict(cluster)]
+    if strict_clusters:
         policies[deletion.name(namespace)] = deletion.spec(namespace, strict_clusters)
         bindings[deletion.name(namespace)] = deletion.binding_spec(namespace)
     if strict_clusters and namespace not in namespaces.PERMANENT:
         policies[namespaces.name(namespace)] = namespaces.spec(namespace)
         bindings[namespaces.name(namespace)] = namespaces.binding_spec(namespace)
-    return [
-        *(manifest(_ADMISSION, _POLICY, _metadata(name, _POLICY_WAVE), spec=spec) for name, spec in policies.items()),
-        *(manifest(_ADMISSION, _BINDING, _metadata(name, _BINDING_WAVE), spec=spec) for name, spec in bindings.items()),
-    ]
+
+    manifests = [_policy_manifest(name, spec) for name, spec in policies.items()]
+    manifests += [_binding_manifest(name, spec) for name, spec in bindings.items()]
+    return manifests
 
 
-def _policy(site: Site, namespace: str) -> Manifest:
+def _gate_policy(site: Site, namespace: str) -> Manifest:
+    """Return the admission policy that gates all of a namespace's clusters in enforce mode."""
     clusters = list(filter(site.enforces, site.clusters_in(namespace)))
-    adapters = {cluster.name: site.adapter_of(cluster) for cluster in clusters}
-    control_planes = {name: adapter.kind.name for name, adapter in adapters.items() if adapter and adapter.gate}
-    deletes = [_gated_delete(site, cluster) for cluster in clusters]
-    exempt = []
+    control_plane_kinds = {}
+    gated_deletes = []
+    exempt_pools = []
     for cluster in clusters:
-        exempt += [f"{cluster.name}/{pool}" for pool in cluster.exempt.keys]
-    gated = list(filter(None, deletes))
-    holds = _holds_scale_downs(site, namespace)
-    spec = policy.spec(site.argo.namespace, namespace, list(adapters), control_planes, gated, exempt, holds=holds)
-    return manifest(_ADMISSION, _POLICY, _metadata(policy_name(namespace), _POLICY_WAVE), spec=spec)
+        adapter = site.adapter_of(cluster)
+        if adapter and adapter.gate:
+            control_plane_kinds[cluster.name] = adapter.kind.name
+        if gated_delete := _gated_delete(site, cluster):
+            gated_deletes.append(gated_delete)
+        exempt_pools += [f"{cluster.name}/{pool}" for pool in cluster.exempt.keys]
+
+    spec = policy.spec(
+        run_namespace=site.argo.namespace,
+        namespace=namespace,
+        clusters=[cluster.name for cluster in clusters],
+        control_planes=control_plane_kinds,
+        deletes=gated_deletes,
+        exempt=exempt_pools,
+        holds_scale_downs=_holds_scale_downs(site, namespace),
+    )
+    return _policy_manifest(policy_name(namespace), spec)
 
 
 def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
@@ -131,13 +153,25 @@ def _gated_delete(site: Site, cluster: Cluster) -> GatedDelete | None:
     account = site.service_account_of(cluster)
     if not (adapter and account and isinstance(adapter.gate, DeleteGate)):
         return None
-    return GatedDelete(cluster.name, account, adapter.gate.hook, adapter.remediates_itself)
+    return GatedDelete(
+        cluster=cluster.name,
+        service_account=account,
+        hook=adapter.gate.hook,
+        remediates_itself=adapter.remediates_itself,
+    )
 
 
-def _binding(cluster: Cluster) -> Manifest:
-    head = _metadata(binding_name(cluster.namespace, cluster.name), _BINDING_WAVE)
+def _gate_binding(cluster: Cluster) -> Manifest:
     spec = policy.binding_spec(cluster.namespace, cluster.name)
-    return manifest(_ADMISSION, _BINDING, head, spec=spec)
+    return _binding_manifest(binding_name(cluster.namespace, cluster.name), spec)
+
+
+def _policy_manifest(name: str, spec: Manifest) -> Manifest:
+    return manifest(_ADMISSION_API_VERSION, _POLICY_KIND, _metadata(name, _POLICY_WAVE), spec=spec)
+
+
+def _binding_manifest(name: str, spec: Manifest) -> Manifest:
+    return manifest(_ADMISSION_API_VERSION, _BINDING_KIND, _metadata(name, _BINDING_WAVE), spec=spec)
 
 
 def _metadata(name: str, wave: int, annotations: dict[str, str] | None = None) -> Manifest:

@@ -27,9 +27,7 @@ _NOT_DELETING = "request.operation == 'CREATE' || !has(oldObject.metadata.deleti
 
 
 def submit_command(run_namespace: str, namespace: str, cluster: str, scope: Scope) -> str:
-    """Return the `capi-rollout submit` command that starts a run for this cluster, for use in rejection messages and
-    alerts.
-    """
+    """Return the `capi-rollout submit` command that rejection messages and alerts suggest for a cluster."""
     return cli_hint(f"submit --scope {scope}", cluster, namespace, f"--namespace {run_namespace}")
 
 
@@ -41,77 +39,92 @@ def spec(  # noqa: PLR0913 - each exception to the policy is one argument
     deletes: Sequence[GatedDelete] = (),
     exempt: Sequence[str] = (),
     *,
-    holds: bool = False,
+    holds_scale_downs: bool = False,
 ) -> Manifest:
     """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
 
     `control_planes` maps each cluster whose control plane is gated to the kind of that control plane. `exempt` lists
-    the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME. `holds` says whether `protect:
-    strict` holds the scale-downs of any pool.
+    the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME. `deletes` describes the providers
+    that begin a removal by deleting the Machine. `holds_scale_downs` says whether `protect: strict` holds the
+    scale-downs of any pool.
 
     The selectors for the clusters and for the Namespace's opt-out label must be on the policy itself, not only on its
     bindings. If the RolloutPermit CRD is missing, the API server ignores the bindings' selectors and rejects everything
     that the policy matches.
     """
     clusters = list(clusters)
-    requests = [
+    resource_rules = [
         rule("UPDATE", CAPI, MACHINE.plural, MACHINE_SET.plural),
         rule("CREATE", CAPI, MACHINE_SET.plural),
         rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
-    terms = _variables(clusters, control_planes, exempt, holds=holds)
+    cel_variables = _build_variables(clusters, control_planes, exempt, holds_scale_downs=holds_scale_downs)
     if deletes:
-        requests.append(rule("DELETE", CAPI, MACHINE.plural))
-        terms["remediating"] = variables.REMEDIATING
-        terms["providerDeletes"] = by_cluster.provider_deletes(deletes, clusters)
+        resource_rules.append(rule("DELETE", CAPI, MACHINE.plural))
+        cel_variables["remediating"] = variables.REMEDIATING
+        cel_variables["providerDeletes"] = by_cluster.provider_deletes(deletes, clusters)
+
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": PERMIT_API, "kind": ROLLOUT_PERMIT.name},
-        "matchConstraints": match(namespace, clusters) | {"resourceRules": requests},
+        "matchConstraints": match(namespace, clusters) | {"resourceRules": resource_rules},
         "matchConditions": [{"name": "not-deleting", "expression": _NOT_DELETING}],
-        "variables": [{"name": name, "expression": expression} for name, expression in terms.items()],
-        "validations": _validations(run_namespace, namespace, clusters, deletes),
+        "variables": [{"name": name, "expression": expression} for name, expression in cel_variables.items()],
+        "validations": _build_validations(run_namespace, namespace, clusters, deletes),
     }
 
 
-def _variables(
-    clusters: Sequence[str], control_planes: Mapping[str, str] | None, exempt: Sequence[str], *, holds: bool
+def _build_variables(
+    clusters: Sequence[str], control_planes: Mapping[str, str] | None, exempt: Sequence[str], *, holds_scale_downs: bool
 ) -> dict[str, str]:
-    terms = variables.REQUEST | variables.CLOCK | variables.PERMISSION
-    terms["startsUpdate"] = by_cluster.starts_update(control_planes, clusters) if control_planes else "false"
-    if holds:
+    """Return the policy's CEL variables by name, in the order in which they must be declared."""
+    cel_variables = variables.REQUEST | variables.CLOCK | variables.PERMISSION
+    cel_variables["startsUpdate"] = by_cluster.starts_update(control_planes, clusters) if control_planes else "false"
+
+    if holds_scale_downs:
         # A variable can refer only to earlier ones, so `removesWorker` must move behind `held`.
-        in_a_rollout = terms.pop("removesWorker")
-        terms["held"] = variables.IS_HELD
-        terms["removesWorker"] = f"{in_a_rollout}\n{variables.OR_SCALES_DOWN}"
+        removes_in_rollout = cel_variables.pop("removesWorker")
+        cel_variables["held"] = variables.IS_HELD
+        cel_variables["removesWorker"] = f"{removes_in_rollout}\n{variables.OR_SCALES_DOWN}"
+
     if exempt:
-        terms["open"] += f"\n{by_cluster.or_exempt(exempt)}"
-    return terms
+        cel_variables["open"] += f"\n{by_cluster.or_exempt(exempt)}"
+    return cel_variables
 
 
-def _validations(
+def _build_validations(
     run_namespace: str, namespace: str, clusters: Sequence[str], deletes: Sequence[GatedDelete]
 ) -> list[Manifest]:
-    def held(expression: str, step: str, scope: Scope, why: str = "' + variables.lapsed + '") -> Manifest:
-        """Return a validation whose rejection says that `step` needs a permit. `why` is spliced into the CEL text."""
+    """Return the policy's rules, each with the message that the API server gives when it rejects a request."""
+
+    def permit_rule(expression: str, action: str, scope: Scope, *, explains_expiry: bool = True) -> Manifest:
+        """Return a validation whose rejection says that `action` needs a permit."""
+        # The message is a CEL string, and `' + EXPRESSION + '` inserts a value into it.
+        expiry_note = "' + variables.lapsed + '" if explains_expiry else ""
         command = submit_command(run_namespace, namespace, "' + variables.cluster + '", scope)
-        message = f"'held by capi-rollout until a run permits {step}.{why} If no run is active: {command}'"
+        message = f"'held by capi-rollout until a run permits {action}.{expiry_note} If no run is active: {command}'"
         return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
     probe = dict(validations.PROBE)
     if deletes:
         # From the rejection of its probe, a run learns whether the installed policy gates its provider's DELETE.
-        gated = by_cluster.is_one_of([delete.cluster for delete in deletes], clusters)
-        probe["messageExpression"] += f" + ({gated} ? '{GATES_DELETE}' : '')"
+        is_delete_gated = by_cluster.is_one_of([delete.cluster for delete in deletes], clusters)
+        probe["messageExpression"] += f" + ({is_delete_gated} ? '{GATES_DELETE}' : '')"
+
     rules = [
-        held(validations.CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
-        held(validations.WORKERS, "removing or updating the next worker", Scope.WORKERS),
+        permit_rule(validations.CONTROL_PLANE, "removing or updating this control-plane machine", Scope.ALL),
+        permit_rule(validations.WORKERS, "removing or updating the next worker", Scope.WORKERS),
         probe,
-        held(validations.SAME_SPEC, "the new spec: a permit for the previous one is still pending", Scope.ALL, why=""),
+        permit_rule(
+            validations.SAME_SPEC,
+            "the new spec: a permit for the previous one is still pending",
+            Scope.ALL,
+            explains_expiry=False,
+        ),
         dict(validations.NO_LATE_RENEWAL),
     ]
     if deletes:
-        rules.append(held(validations.REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
+        rules.append(permit_rule(validations.REMOVES_BY_DELETE, "removing this control-plane machine", Scope.ALL))
     return rules
 
 
@@ -148,9 +161,7 @@ def match(namespace: str, clusters: Iterable[str]) -> Manifest:
 
 
 def rule(operation: str, group: str, *resources: str) -> Manifest:
-    """Return an admission policy resource rule that matches all API versions, so that no request needs a conversion
-    webhook.
-    """
+    """Return a resource rule that matches all API versions, so that no request needs a conversion webhook."""
     return {
         "apiGroups": [group],
         "apiVersions": ["*"],

@@ -38,20 +38,24 @@ TOPOLOGY_NAME = "topology.cluster.x-k8s.io/deployment-name"
 FOR_MOVE = "clusterctl.cluster.x-k8s.io/delete-for-move"
 """The annotation that `clusterctl move` sets on an object before it deletes it from the source cluster."""
 
-_ALSO_UNGATED = "An override also lets the pool roll out without permits, until gate close"
-_COLLECTORS = [f"system:serviceaccount:kube-system:{n}" for n in ("generic-garbage-collector", "namespace-controller")]
-_CLUSTER = f"params.metadata.name.substring({len(permit_name(''))})"
-_KIND = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
+_OVERRIDE_WARNING = "An override also lets the pool roll out without permits, until gate close"
+_CLEANUP_USERS = [
+    f"system:serviceaccount:kube-system:{account}" for account in ("generic-garbage-collector", "namespace-controller")
+]
+_CLUSTER_NAME = f"params.metadata.name.substring({len(permit_name(''))})"
+"""The CEL expression for the cluster's name: the name of its RolloutPermit (`params`) without the prefix."""
+_KIND_BY_RESOURCE = json.dumps({kind.plural: name for name, kind in POOL_KINDS.items()}).replace('"', "'")
+"""A CEL map from a pool's resource name, such as `machinedeployments`, to its kind."""
 
 _PROTECTED = {"name": "protected", "expression": f"params.metadata.?labels[?'{BUDGET_LABEL}'].hasValue()"}
 _NOT_DELETING = {"name": "not-deleting", "expression": "!has(oldObject.metadata.deletionTimestamp)"}
 _SAME_CLUSTER = {
     "name": "same-cluster",
-    "expression": f"('{CLUSTER_LABEL}=' + {_CLUSTER}) in oldObject.?status.?selector.orValue('').split(',')",
+    "expression": f"('{CLUSTER_LABEL}=' + {_CLUSTER_NAME}) in oldObject.?status.?selector.orValue('').split(',')",
 }
 
 _POOL_VARIABLES = {
-    "cluster": _CLUSTER,
+    "cluster": _CLUSTER_NAME,
     "budget": f"int(params.metadata.labels['{BUDGET_LABEL}'])",
     "overrides": """\
 // The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
@@ -59,8 +63,8 @@ params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[k
     "exempt": f"params.metadata.?annotations[?'{EXEMPT_ANNOTATION}'].orValue('').split(',')",
     "pools": f"""\
 // The pool, as KIND/NAME. A MachineSet stands for its MachineDeployment. Other objects have none.
-request.resource.resource in {_KIND}
-? [{_KIND}[request.resource.resource] + '/' + oldObject.metadata.name]
+request.resource.resource in {_KIND_BY_RESOURCE}
+? [{_KIND_BY_RESOURCE}[request.resource.resource] + '/' + oldObject.metadata.name]
 : oldObject.metadata.?ownerReferences.orValue([])
   .filter(o, o.kind == 'MachineDeployment').map(o, o.kind + '/' + o.name)""",
     "clusterOpen": "('Cluster/' + variables.cluster) in variables.overrides",
@@ -95,22 +99,22 @@ variables.entries
   .filter(e, !(('{Scope.WORKERS}/' + variables.cluster + '-' + e.name) in variables.openNames))""",
 }
 
-_SCALE_DOWN = """\
+_SCALE_DOWN_RULE = """\
 // A scale-down removes no more machines than the budget allows.
 request.operation != 'UPDATE' || variables.after >= variables.before
 || variables.machines - variables.after <= variables.budget || variables.open"""
-_HELD_SCALE_DOWN = """\
+_HELD_SCALE_DOWN_RULE = """\
 // A held scale-down removes no more machines than a run can permit in one write.
 request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
 || variables.machines - variables.after <= variables.step || variables.open"""
-_DELETE = f"""\
+_DELETE_RULE = f"""\
 // A pool that has machines is deleted only with its Cluster, or by clusterctl move.
 request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
 || oldObject.metadata.?annotations[?'{FOR_MOVE}'].hasValue()"""
-_TOPOLOGY = """\
+_TOPOLOGY_RULE = """\
 // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
 request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
-_PROBE = {
+_REJECT_PROBE = {
     "expression": f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE}'",
     "message": f"{PROBE} rejected.{IGNORES_EXPIRING}",
     "reason": "Invalid",
@@ -148,16 +152,18 @@ def generated_name(namespace: str, cluster: str, entry: str) -> str:
 
 
 def spec(
-    run_namespace: str, namespace: str, clusters: Iterable[str], core_user: str | None = None, *, holds: bool = False
+    run_namespace: str,
+    namespace: str,
+    clusters: Iterable[str],
+    core_user: str | None = None,
+    *,
+    holds_scale_downs: bool = False,
 ) -> Manifest:
-    """Return the spec of the admission policy that protects these clusters' pools from deletion and large scale-downs.
+    """Return the spec of the policy that protects these clusters' pools from deletion and large scale-downs.
 
-    `core_user` is the user name of the Cluster API core controller, from the config key `clusterApiUser`. `holds` says
-    whether `protect: strict` holds the scale-downs of any of the pools.
+    `core_user` is the user name of the Cluster API core controller, from the config key `clusterApiUser`.
+    `holds_scale_downs` says whether `protect: strict` holds the scale-downs of any of the pools.
     """
-    user = "request.userInfo.username"
-    core = f"{user} == '{core_user}'" if core_user else f"{user}.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
-    teardown = f"// Cluster API and Kubernetes delete what a deleted owner leaves.\n{core}\n|| {user} in {_COLLECTORS}"
     control_planes = [kind.plural for kind in KINDS.values()]
     rules = [
         policy.rule("UPDATE", CAPI, CLUSTER.plural, MACHINE_DEPLOYMENT.plural),
@@ -165,32 +171,53 @@ def spec(
         *(policy.rule(operation, CONTROL_PLANE, *control_planes) for operation in ("UPDATE", "DELETE")),
         policy.rule("UPDATE", ROLLOUT_PERMIT.group, f"{ROLLOUT_PERMIT.plural}/status"),
     ]
-    deleted = (
-        f"{_text('request.kind.kind')} {_text('oldObject.metadata.name')} has {_text('variables.machines')} "
+
+    deletion_cause = (
+        f"{_embed('request.kind.kind')} {_embed('oldObject.metadata.name')} has {_embed('variables.machines')} "
         "machine(s), and deleting it removes them all at once"
     )
-    entry = _text("variables.dropped[0].name")
-    dropped = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
+    entry = _embed("variables.dropped[0].name")
+    topology_cause = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
     validations = [
-        *_scale_down_validations(run_namespace, namespace, holds=holds),
-        _denial(_DELETE, deleted, run_namespace, namespace, _POOL_TEXT),
-        _denial(_TOPOLOGY, dropped, run_namespace, namespace, generated_name(namespace, _CLUSTER_TEXT, entry)),
-        _PROBE,
+        *_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs),
+        _validation(_DELETE_RULE, deletion_cause, run_namespace, namespace, pool=_POOL_TEXT),
+        _validation(
+            _TOPOLOGY_RULE,
+            topology_cause,
+            run_namespace,
+            namespace,
+            pool=generated_name(namespace, _CLUSTER_TEXT, entry),
+        ),
+        _REJECT_PROBE,
     ]
+
     match = policy.match(namespace, clusters) | {"resourceRules": rules}
-    variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": teardown} | (_STRICT_VARIABLES if holds else {})
-    return _spec(match, _NOT_DELETING, variables, validations)
+    variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": _teardown_condition(core_user)}
+    if holds_scale_downs:
+        variables |= _STRICT_VARIABLES
+    return _assemble_spec(match, _NOT_DELETING, variables, validations)
 
 
-def scale_spec(run_namespace: str, namespace: str, *, holds: bool = False) -> Manifest:
+def _teardown_condition(core_user: str | None) -> str:
+    """Return the CEL condition that a request comes from a controller that cleans up after a deleted owner."""
+    user = "request.userInfo.username"
+    is_core = f"{user}.matches('^system:serviceaccount:.+:{CORE_ACCOUNT}$')"
+    if core_user:
+        is_core = f"{user} == '{core_user}'"
+    comment = "// Cluster API and Kubernetes delete what a deleted owner leaves."
+    return f"{comment}\n{is_core}\n|| {user} in {_CLEANUP_USERS}"
+
+
+def scale_spec(run_namespace: str, namespace: str, *, holds_scale_downs: bool = False) -> Manifest:
     """Return the spec of the admission policy that limits scale-downs through the `scale` subresource.
 
     It finds the pool's cluster in `status.selector`.
     """
     rules = [policy.rule("UPDATE", kind.group, f"{kind.plural}/scale") for kind in POOL_KINDS.values()]
-    match = policy.match(namespace, ()) | {"objectSelector": {}, "resourceRules": rules}
-    variables = _POOL_VARIABLES | (_STRICT_VARIABLES if holds else {})
-    return _spec(match, _SAME_CLUSTER, variables, list(_scale_down_validations(run_namespace, namespace, holds=holds)))
+    match = policy.match(namespace, clusters=()) | {"objectSelector": {}, "resourceRules": rules}
+    variables = _POOL_VARIABLES | (_STRICT_VARIABLES if holds_scale_downs else {})
+    validations = list(_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs))
+    return _assemble_spec(match, _SAME_CLUSTER, variables, validations)
 
 
 def binding_spec(namespace: str, cluster: str) -> Manifest:
@@ -216,42 +243,45 @@ def scale_binding_spec(namespace: str) -> Manifest:
     }
 
 
-def _text(expression: str) -> str:
+def _embed(expression: str) -> str:
     """Return a fragment that interpolates a CEL expression's value into a single-quoted CEL string."""
     return f"' + string({expression}) + '"
 
 
-_CLUSTER_TEXT = _text("variables.cluster")
-_POOL_TEXT = _text("variables.pools[0].split('/')[1]")
+_CLUSTER_TEXT = _embed("variables.cluster")
+_POOL_TEXT = _embed("variables.pools[0].split('/')[1]")
 
 
-def _scale_down_validations(run_namespace: str, namespace: str, *, holds: bool) -> Iterator[Manifest]:
-    """Yield the validations that limit a scale-down. `holds` adds the limit of `protect: strict`."""
-    pool = _text("variables.pools[0].replace('/', ' ')")
-    machines = _text("variables.machines")
-    seen = f"{pool} has {machines} machines, and scaling it to {_text('variables.after')} removes more than"
-    if holds:  # first, because the API server reports only the first rejection
+def _scale_down_validations(run_namespace: str, namespace: str, *, holds_scale_downs: bool) -> Iterator[Manifest]:
+    """Yield the validations that limit a scale-down. `holds_scale_downs` adds the limit of `protect: strict`."""
+    pool = _embed("variables.pools[0].replace('/', ' ')")
+    machines = _embed("variables.machines")
+    cause_start = f"{pool} has {machines} machines, and scaling it to {_embed('variables.after')} removes more than"
+
+    if holds_scale_downs:  # first, because the API server reports only the first rejection
         submit = policy.submit_command(run_namespace, namespace, _CLUSTER_TEXT, Scope.WORKERS)
         cause = (
-            f"{seen} {_text('variables.step')} at once (protect: strict). "
+            f"{cause_start} {_embed('variables.step')} at once (protect: strict). "
             f"Scale down in steps, and after each one let a run remove its machines ({submit})"
         )
-        yield _denial(_HELD_SCALE_DOWN, cause, run_namespace, namespace, _POOL_TEXT)
+        yield _validation(_HELD_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
     cause = (
-        f"{seen} {_text('variables.budget')} at once (maxConcurrentUnavailable). "
+        f"{cause_start} {_embed('variables.budget')} at once (maxConcurrentUnavailable). "
         "Scale down in steps, each after the previous machines are gone"
     )
-    yield _denial(_SCALE_DOWN, cause, run_namespace, namespace, _POOL_TEXT)
+    yield _validation(_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
 
 
-def _denial(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
+def _validation(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:
     """Return a validation whose rejection gives the cause, and the command that lifts the pool's protection."""
     command = f"{open_command(namespace, _CLUSTER_TEXT, pool)} --namespace {run_namespace}"
-    message = f"'protected by capi-rollout: {cause}. {_ALSO_UNGATED}. To allow it: {command}'"
+    message = f"'protected by capi-rollout: {cause}. {_OVERRIDE_WARNING}. To allow it: {command}'"
     return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
 
-def _spec(match: Manifest, condition: Manifest, variables: dict[str, str], validations: list[Manifest]) -> Manifest:
+def _assemble_spec(
+    match: Manifest, condition: Manifest, variables: dict[str, str], validations: list[Manifest]
+) -> Manifest:
     return {
         "failurePolicy": "Fail",
         "paramKind": {"apiVersion": policy.PERMIT_API, "kind": ROLLOUT_PERMIT.name},

@@ -1,6 +1,8 @@
 """The rules of the gate's admission policy, in CEL. A request is admitted only if each of them is true.
 
-Each rule begins with the requests that it is not about. docs/design/safety.md says what it defends against.
+Most rules have the form `the request is of another kind || the gate is open || a permit allows it`. `params` is the
+cluster's RolloutPermit, and the modules `variables` and `by_cluster` define each `variables.NAME`.
+docs/design/safety.md describes the failure that each rule prevents.
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
@@ -32,6 +34,11 @@ SAME_SPEC = """\
 || has(params.status.currentSetsExpireAt) && variables.clock.exists(now,
   now >= timestamp(params.status.currentSetsExpireAt) && params.status.?permits.orValue([]).all(p,
     p.kind != 'MachineSet' || has(p.revokedAt) || has(p.expiresAt) && now >= timestamp(p.expiresAt)))"""
+"""Rejects a switch to another MachineSet while a permit is pending.
+
+Without this rule, a commit that arrives just after a permit was granted would use that permit for a spec that the
+run has not checked. `status.currentSets` ties each MachineDeployment to the MachineSet that the run has seen.
+"""
 
 NO_LATE_RENEWAL = {
     "expression": f"""\

@@ -52,7 +52,7 @@ request.kind.kind == 'MachineSet' && (request.operation == 'CREATE'
 // The MachineSet's Ready replicas, at API version v1beta1 or v1beta2.
 oldObject.?status.?v1beta2.?readyReplicas.orValue(oldObject.?status.?readyReplicas.orValue(0))""",
 }
-"""What the request does."""
+"""The variables that classify a request, such as whether it removes a worker."""
 
 CLOCK = {
     "stamps": """\
@@ -70,7 +70,7 @@ variables.stamps.filter(t, request.operation == 'CREATE'
 size(variables.stamps) == 0 ? []
 : [(size(variables.newStamps) > 0 ? variables.newStamps : variables.stamps).map(t, timestamp(t)).max()]""",
 }
-"""When the request is made."""
+"""The variables that derive the time of a request, which is needed to let permits and overrides expire."""
 
 PERMISSION = {
     "overrides": "params.?status.?overrides.orValue({})",
@@ -102,7 +102,7 @@ oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orV
   && request.operation != 'DELETE' && !({in_time("p")})) ? ''
 : size(variables.clock) > 0 ? ' {EXPIRED}' : ' {NO_CLOCK}'""",
 }
-"""What the RolloutPermit allows for the request's object."""
+"""The variables that find the permits and overrides that apply to the request's object."""
 
 IS_HELD = f"""\
 // With protect: strict, a scale-down of this MachineDeployment needs a permit.
@@ -113,6 +113,7 @@ OR_SCALES_DOWN = """\
 // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
 || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
 && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
+"""The clause that `protect: strict` appends to the variable `removesWorker`."""
 
 REMEDIATING = """\
 // A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.

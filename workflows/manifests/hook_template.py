@@ -1,0 +1,238 @@
+"""Build and validate the Argo template of one hook.
+
+A hook is Python code, a container, a reference to an installed template, or a built-in storage step. Its *values* are
+the inputs that a run gives it, such as `machine`. The value `prepared` passes the result of a `beforeMachine` hook to
+an `afterMachine` hook. A hook that is certain to fail is rejected here, so that it cannot fail in mid-rollout.
+"""
+
+import re
+from collections.abc import Collection, Iterator
+
+from guards.shared.durations import format_duration
+from guards.shared.hooks import DRY_RUN, Phase
+from guards.shared.stages import REFERENCED
+from workflows.manifests import storage
+from workflows.manifests.hook_access import with_kubeconfig
+from workflows.manifests.hook_code import Loader
+from workflows.manifests.hook_needs import containers_of
+from workflows.manifests.hook_source import VARIABLE, Unusable, accepts, parameters_of, require_known
+from workflows.manifests.hook_tags import require_declared
+from workflows.manifests.hook_values import is_always_empty, phases_with
+from workflows.manifests.metadata import Manifest
+from workflows.manifests.pinning import UNLIMITED
+from workflows.manifests.pod_security import container_context
+from workflows.manifests.template_fields import (
+    input_parameters,
+    input_tag,
+    inputs_section,
+    name_value_pairs,
+    result_output,
+)
+from workflows.site import Site, SiteError
+from workflows.site.hook_levels import phases_of, pools_without_prepared
+from workflows.site.hooks import RESERVED_ACCOUNTS, Hook
+from workflows.site.storage_expansion import StorageHook
+
+ENCODED = "rollout-values"
+"""The name of the Argo input parameter that carries all of a hook's input values.
+
+The values are encoded as base64, so that Argo and Kubernetes do not substitute variables in them.
+"""
+
+_POD_KINDS = ("script", "container", "containerSet", "resource", "data")
+
+
+def build_hook_template(site: Site, phase: Phase, hook: Hook, loader: Loader | None) -> Manifest:
+    """Return the template of a hook of any kind. Without a loader, a `python` hook gets only its name."""
+    name_field = {"name": phase.template_of(hook.name)}
+    if isinstance(hook, StorageHook):
+        retry = _retry_strategy(hook) | {"expression": storage.NOT_AFTER_A_REFUSAL}
+        pod = storage.template(site, phase, hook, ENCODED) | {"retryStrategy": retry}
+        return name_field | _with_pod_settings(hook, pod)
+    if loader is None and hook.python is not None:
+        return name_field
+
+    try:
+        template, required = _build_user_template(phase, hook, loader)
+        if loader:
+            _require_supplied(site, phase, hook, required)
+            require_declared(hook, template)
+        return template | name_field
+    except Unusable as error:
+        where = f" ({hook.python})" if isinstance(hook.python, str) else ""
+        raise SiteError(f"{phase} hook {hook.name}{where}: {error}") from error
+
+
+def _build_user_template(phase: Phase, hook: Hook, loader: Loader | None) -> tuple[Manifest, Collection[str]]:
+    """Return the unnamed template of a user's hook, and the names of the inputs that the hook requires."""
+    if hook.template_ref:
+        return _reference_template(phase, hook), hook.inputs
+
+    if loader and not hook.container:
+        pod, required = _python_template(hook, loader)
+    else:
+        pod = _container_template(hook)
+        required = []
+    return _with_pod_settings(hook, with_kubeconfig(phase, hook, pod)), required
+
+
+def _require_supplied(site: Site, phase: Phase, hook: Hook, required: Collection[str]) -> None:
+    """Raise Unusable if a hook requires an input that is never set in its phase or for its pools.
+
+    Without this check at export time, the hook would fail only after a machine had been removed.
+    """
+    for name in required:
+        # A function that is listed in several phases may require `machine` and still cope with an empty value in
+        # afterRollout. `export` only warns about such a hook.
+        is_set_before_machine = not is_always_empty(name, Phase.BEFORE_MACHINE)
+        is_shared = is_set_before_machine and any(other != phase for other in phases_of(site, hook))
+        if is_always_empty(name, phase) and not is_shared:
+            alternative = f"remove {name} from `inputs`" if hook.template_ref else f"give {name} a default"
+            raise Unusable(
+                f"it requires {name}, which is always empty in {phase}",
+                f"move the hook to {phases_with(name)}, or {alternative}",
+            )
+
+    if "prepared" not in required:
+        return
+    for pool, before_hooks in pools_without_prepared(site, hook.name):
+        ambiguous = f"several beforeMachine hooks ({', '.join(before_hooks)}) and none of this name"
+        raise Unusable(
+            f"it requires prepared, but {pool} has {ambiguous if before_hooks else 'no beforeMachine hook'}",
+            f"add or rename a beforeMachine hook so that this pool has one named {hook.name}, "
+            "or list both hooks only under the pools that need them",
+        )
+
+
+def _reference_template(phase: Phase, hook: Hook) -> Manifest:
+    """Return a Steps template whose only step calls the hook's `templateRef`.
+
+    This wrapper holds the hook's retry strategy, which Argo does not allow on a step.
+    """
+    assert hook.template_ref
+    names = list(dict.fromkeys((*hook.inputs, *hook.with_)))
+    step = {"name": REFERENCED, "templateRef": hook.template_ref.model_dump(by_alias=True, exclude_defaults=True)}
+    if names:
+        step["arguments"] = {"parameters": name_value_pairs({name: input_tag(name) for name in names})}
+
+    outputs = {"parameters": [result_output("result", REFERENCED)]}
+    return {
+        **({"inputs": inputs_section(names)} if names else {}),
+        **({"outputs": outputs} if phase is Phase.BEFORE_MACHINE else {}),
+        "failFast": False,
+        "retryStrategy": _retry_strategy(hook),
+        "steps": [[step]],
+    }
+
+
+def _container_template(hook: Hook) -> Manifest:
+    """Return the template of a `container` hook, which gets each value as a variable such as ROLLOUT_MACHINE."""
+    assert hook.container
+    container = hook.container.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+    names = [*hook.values, *hook.with_]
+    env = {f"ROLLOUT_{name.upper().replace('-', '_')}": input_tag(name) for name in names}
+    env[VARIABLE] = input_tag(ENCODED)
+    container["env"] = [*name_value_pairs(env), *container.get("env", [])]
+    return {"inputs": inputs_section([*names, ENCODED]), "container": container}
+
+
+def _python_template(hook: Hook, loader: Loader) -> tuple[Manifest, list[str]]:
+    """Return a `python` hook's template and the names of its required parameters."""
+    template, function = loader.load(hook)
+    _require_pod(template)
+    _require_account(hook, template)
+
+    declared = {entry["name"]: entry for entry in input_parameters(template)}
+    is_required_by_name = {
+        name: not entry.keys() & {"default", "value", "valueFrom"} for name, entry in declared.items()
+    }
+    if function:
+        is_required_by_name |= {name: False for name in hook.with_ if accepts(function, name)}
+        is_required_by_name |= parameters_of(function)
+
+    if hook.drill and DRY_RUN not in is_required_by_name:
+        advice = f"add the parameter {DRY_RUN} and change nothing unless it is empty, or remove the key"
+        raise Unusable(f"it has `drill: true` but no parameter {DRY_RUN}, so a drill would do its real work", advice)
+    if is_required_by_name.get(DRY_RUN) and DRY_RUN not in (*hook.values, *hook.with_):
+        raise Unusable(f"it requires {DRY_RUN}, which only a hook with `drill: true` gets", "set that key")
+    require_known(is_required_by_name, hook.with_, hook.values)
+
+    if function:
+        added = [{"name": name} for name in ("machine", ENCODED) if name not in declared]
+        template["inputs"] = template.get("inputs", {}) | {"parameters": [*added, *declared.values()]}
+        template["script"]["env"] = [
+            *name_value_pairs({VARIABLE: input_tag(ENCODED)}),
+            *template["script"].get("env", []),
+        ]
+    return template, [name for name, required in is_required_by_name.items() if required]
+
+
+def _require_pod(template: Manifest) -> None:
+    if template.keys() & {"steps", "dag"}:
+        raise Unusable(
+            "it is a Steps or DAG template, whose sub-templates cannot be included",
+            "list its steps as separate hooks, or install it as a WorkflowTemplate and use templateRef",
+        )
+    if not template.keys() & set(_POD_KINDS):
+        raise Unusable(
+            "it runs no pod of its own, so the hook's ServiceAccount and timeout cannot apply",
+            "use a Script, Container, ContainerSet, Resource or Data template",
+        )
+
+
+def accounts_in(template: Manifest) -> Iterator[str]:
+    """Yield the ServiceAccounts that a template names for its pod or its executor."""
+    for owner in (template, template.get("executor") or {}):
+        if account := owner.get("serviceAccountName"):
+            yield account
+    yield from re.findall(r"""serviceAccount(?:Name)?["']?\s*:\s*["']?([^\s"',}]+)""", template.get("podSpecPatch", ""))
+
+
+def images_in(template: Manifest) -> Iterator[str]:
+    """Yield the images of a template's containers."""
+    yield from (container["image"] for container in containers_of(template) if "image" in container)
+
+
+def _require_account(hook: Hook, template: Manifest) -> None:
+    """Raise Unusable if a hook's template names a different ServiceAccount than the config file sets for that hook.
+
+    The exported RBAC and the `doctor` command consider only the ServiceAccount in the config file.
+    """
+    for account in accounts_in(template):
+        if account in RESERVED_ACCOUNTS:
+            advice = "create a ServiceAccount for the hook, and set it as the hook's serviceAccountName"
+            raise Unusable(f"it names the ServiceAccount {account}, which belongs to the orchestrator", advice)
+        if account != hook.account:
+            advice = f"set the hook's serviceAccountName to {account}, or remove it from the template"
+            raise Unusable(f"it names the ServiceAccount {account}, but the hook has {hook.account}", advice)
+
+
+def _with_pod_settings(hook: Hook, template: Manifest) -> Manifest:
+    """Return a hook's Argo template with its ServiceAccount, timeout and retry strategy added.
+
+    A timeout or retry strategy already in the template is kept, unless the hook's config sets one.
+    """
+    limits: Manifest = {"activeDeadlineSeconds": hook.seconds, "retryStrategy": _retry_strategy(hook)}
+    if "timeout" not in hook.model_fields_set and template.keys() & {"activeDeadlineSeconds", "timeout"}:
+        del limits["activeDeadlineSeconds"]
+    else:
+        # Argo replaces the pod's deadline with `timeout`, so the controller's default must not fill that in.
+        limits["timeout"] = f"{hook.seconds}s"
+    if "retries" not in hook.model_fields_set and "retryStrategy" in template:
+        del limits["retryStrategy"]
+
+    if "securityContext" not in template:  # an author who sets the pod's context also decides for its containers
+        for container in containers_of(template):
+            container.setdefault("securityContext", container_context())
+    if hook.log_in_message:  # the kubelet keeps the last 2 KiB, and Argo appends them to the message of the pod's node
+        for container in containers_of(template):
+            container["terminationMessagePolicy"] = "FallbackToLogsOnError"
+
+    defaults = {"serviceAccountName": hook.account, "automountServiceAccountToken": True, "daemon": False}
+    user_fields = {key: value for key, value in template.items() if value != {} and key != "daemon"}
+    return defaults | user_fields | limits
+
+
+def _retry_strategy(hook: Hook) -> Manifest:
+    backoff = {"duration": "5s", "factor": "2", "cap": "1m", "maxDuration": format_duration(UNLIMITED)}
+    return {"limit": str(hook.retries), "retryPolicy": "Always", "backoff": backoff}
